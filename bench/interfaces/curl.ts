@@ -34,6 +34,11 @@ export async function curlDownload(
   return finished;
 }
 
+export function curlExport(stage: Stage, path: string): Promise<Cost> {
+  const script = 'api -o "$1" $TROIKA_URL/api/v1/cluster/export; sync "$1"';
+  return stage.run("bash", "-c", `${PRELUDE}; ${script}`, "bash", path);
+}
+
 /** Hashes a file and uploads it. The file is deleted afterward, so that the next upload stores it again. */
 export async function curlUpload(stage: Stage, path: string): Promise<Cost> {
   const finished = await stage.run("bash", "-c", `${PRELUDE}; ${UPLOAD}`, "bash", path);

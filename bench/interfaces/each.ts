@@ -6,10 +6,10 @@ import { newIdentity } from "../../src/client/sealed.ts";
 import { completeTasks, RECORDED_CIRCUIT, recordedInput } from "../../test/support/recorded-prover.ts";
 import type { Job } from "./each-script.ts";
 import { seededBytes } from "./inputs.ts";
+import { changeAll } from "./many-tasks.ts";
 import type { Row } from "./row.ts";
 import type { Stage } from "./stage.ts";
 import { localFile } from "./transfers.ts";
-import { changeAll } from "./waits.ts";
 
 /** The results are proofs, except for `results`, whose circuit returns files. */
 type Kind = "plain" | "sealed" | "shared" | "results";
@@ -45,6 +45,7 @@ const submitRow = (kind: Kind): Row => ({
   small: 300,
   unit: "inputs",
   target: TARGETS[kind],
+  mainLink: "80ms",
   async prepare(stage, size) {
     async function msOf(side: "ours" | "baseline"): Promise<number> {
       const { job, args } = await newJob(stage, kind, size);
@@ -65,6 +66,7 @@ const saveRow = (kind: Kind): Row => ({
   small: kind === "results" ? 40 : 100,
   unit: "inputs",
   target: TARGETS[kind],
+  mainLink: "80ms",
   async prepare(stage, size) {
     const { job, args } = await newJob(stage, kind, size);
     await stage.troika(...args, "--no-wait", "--out", "first");

@@ -49,6 +49,7 @@ const parents: Row = {
   against: "the time of 16 downloads at once",
   small: 13,
   unit: "parents",
+  mainLink: "80ms",
   target: 1.5,
   async prepare(stage, size) {
     const { files } = stage.client;

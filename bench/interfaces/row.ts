@@ -1,5 +1,5 @@
 /** Defines a row of the `interfaces` section: one piece of work, done through Troika and by a baseline. */
-import type { ClusterKind, Stage } from "./stage.ts";
+import type { ClusterKind, Link, Stage } from "./stage.ts";
 
 /** Two ways to do the same work. Each checks its own outcome, and returns its cost in milliseconds. */
 export interface Pair {
@@ -18,10 +18,14 @@ export interface Row {
   readonly unit: string;
   /** The highest acceptable ratio for an input of ten times `small`. */
   readonly target?: number;
+  /** The link of the main case, which has the large input and runs without `--rows`. Defaults to `loopback`. */
+  readonly mainLink?: Link;
   /** Defaults to `single`. */
   readonly cluster?: ClusterKind;
   /** Set if the work sends no requests, so that the slow link would make no difference. */
   readonly isLocal?: boolean;
+  /** Set if the work has no input whose size could vary. Its only case uses `small`, and is named `large`. */
+  readonly hasOneSize?: boolean;
   /**
    * Creates the input, outside the measurement. It is called once for each size and link, and the pair is then
    * called once for each run.

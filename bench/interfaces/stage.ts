@@ -11,8 +11,11 @@ import { serveHosts } from "../served-hosts.ts";
 import { type Finished, run } from "./costs.ts";
 import { startSlowLink } from "./slow-link.ts";
 
-/** `single` is one host with plain HTTP and the disk store. `production` is three hosts with TLS and S3. */
-export type ClusterKind = "single" | "production";
+/**
+ * `single` is one host with plain HTTP and the disk store. `empty` is another such host, which must stay empty
+ * so that it accepts imports. `production` is three hosts with TLS and S3.
+ */
+export type ClusterKind = "single" | "empty" | "production";
 export type Link = "loopback" | "80ms";
 
 export interface Stage {
@@ -32,6 +35,10 @@ export interface Stage {
   run(...command: readonly string[]): Promise<Finished>;
   /** Runs the CLI in the same way. */
   troika(...args: readonly string[]): Promise<Finished>;
+  /** Returns the CPU time that the cluster's leader and its disk store have used so far. */
+  clusterCpuMs(): number;
+  /** Calls `use` with a stage for the `empty` cluster, over the same kind of link. */
+  inEmptyCluster<Result>(use: (stage: Stage) => Promise<Result>): Promise<Result>;
   /** Calls `cleanUp` after the case. */
   defer(cleanUp: () => unknown): void;
 }
@@ -44,16 +51,20 @@ async function startCluster(bench: Bench, kind: ClusterKind) {
     const s3 = await bench.keep(startS3().then((server) => ({ ...server, close: server.stop })));
     return serveHosts(3, { ...VARIABLES, ...s3.variables });
   };
-  const served = await bench.keep(kind === "single" ? serveHosts(1, VARIABLES, "http") : withS3());
+  const served = await bench.keep(kind === "production" ? withS3() : serveHosts(1, VARIABLES, "http"));
   const slow = await bench.keep(startSlowLink(served.url, ROUND_TRIP_MS));
   return { ...served, urls: { loopback: served.url, "80ms": slow.url } };
 }
 
 export function stages(bench: Bench) {
   const clusters: Partial<Record<ClusterKind, Awaited<ReturnType<typeof startCluster>>>> = {};
-  return async <Result>(kind: ClusterKind, link: Link, use: (stage: Stage) => Promise<Result>) => {
+  return async function withStage<Result>(
+    kind: ClusterKind,
+    link: Link,
+    use: (stage: Stage) => Promise<Result>,
+  ): Promise<Result> {
     clusters[kind] ??= await startCluster(bench, kind);
-    const { urls, token, caFile } = clusters[kind];
+    const { urls, token, caFile, cpuMs } = clusters[kind];
     const url = urls[link];
     const directory = removeOnExit(mkdtempSync(join(tmpdir(), "troika-interfaces-")));
     const env = {
@@ -75,6 +86,8 @@ export function stages(bench: Bench) {
         direct: createClient({ url: urls.loopback, token }),
         run: inStage,
         troika: (...args) => inStage(process.execPath, join(INSTALLATION, "cli/troika.js"), ...args),
+        clusterCpuMs: cpuMs,
+        inEmptyCluster: (useEmpty) => withStage("empty", link, useEmpty),
         defer: (cleanUp) => void cleanUps.unshift(cleanUp),
       });
     } finally {

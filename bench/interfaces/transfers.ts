@@ -19,7 +19,7 @@ import { fileResults } from "./results.ts";
 import type { Row } from "./row.ts";
 import type { Stage } from "./stage.ts";
 
-const PART_BYTES = 2 ** 24;
+export const PART_BYTES = 2 ** 24;
 
 export async function storedFile(stage: Stage, bytes: number): Promise<StoredFile> {
   const file = await stage.direct.files.upload(seededBytes(bytes));

@@ -1,39 +1,10 @@
 /** Waits for many finished tasks with each client, against listing them with the same client. */
 import { strictEqual } from "node:assert";
-import { BATCH_ITEMS_MAX } from "../../src/api/constants.ts";
 import { LIST_LIMIT_MAX } from "../../src/api/fields.ts";
-import type { Client } from "../../src/client/index.ts";
 import type { Operation } from "../../test/clients/driver.ts";
 import { CLIENTS, startClient } from "./drivers.ts";
-import { seededBytes } from "./inputs.ts";
+import { cancelledTasks, changeAll } from "./many-tasks.ts";
 import type { Row } from "./row.ts";
-
-export async function changeAll(
-  { tasks }: Client,
-  action: "cancel" | "delete",
-  circuit: string,
-): Promise<void> {
-  for (let remaining = 1; remaining > 0; )
-    ({ remaining } = await tasks.bulk({ action, filter: { circuit } }));
-}
-
-async function cancelledTasks(client: Client, count: number, circuit: string): Promise<readonly string[]> {
-  const { circuits, tasks } = client;
-  await circuits.put(circuit, { system: "external" });
-  const ids: string[] = [];
-  while (ids.length < count) {
-    const items = Array.from({ length: Math.min(BATCH_ITEMS_MAX, count - ids.length) }, () => ({
-      circuit,
-      input: { nonce: seededBytes(16).toString("hex") },
-    }));
-    for (const item of (await tasks.batch(items)).items) {
-      if (!("task_id" in item)) throw new Error(item.problem.detail);
-      ids.push(item.task_id);
-    }
-  }
-  await changeAll(client, "cancel", circuit);
-  return ids;
-}
 
 export const WAIT_ROWS: readonly Row[] = CLIENTS.map((language) => ({
   name: `wait-many-${language}`,
