@@ -5,7 +5,7 @@
  */
 
 import { WorkerEntrypoint } from "cloudflare:workers";
-import { NODE_ID } from "./api/members.ts";
+import { NODE_ID } from "./api/constants.ts";
 import { parseConfiguration } from "./config/configuration.ts";
 import { FOUNDING_HEADER, hostFounding } from "./protocol/host-founding.ts";
 import { reportRejectedKey } from "./protocol/host-mismatch.ts";

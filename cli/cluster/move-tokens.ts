@@ -5,7 +5,8 @@
 import { Problem } from "../../process/problem.ts";
 import { ignoring } from "../../src/client/errors.ts";
 import type { Client } from "../../src/client/index.ts";
-import { isInstallerToken, roleOf, type TokenEntry } from "../../src/config/tokens.ts";
+import { isInstallerToken } from "../../src/config/installer-tokens.ts";
+import { roleOf, type TokenEntry } from "../../src/config/tokens.ts";
 import type { TargetFlags } from "../connection/flags.ts";
 import { asOwnerOf } from "../system/ownership.ts";
 import { print, printJson } from "../terminal/output.ts";

@@ -4,19 +4,16 @@ import { Problem } from "../../process/problem.ts";
 import { absentPoolsText } from "../../src/api/blockers.ts";
 import type { ClusterView } from "../../src/api/members.ts";
 import type { Client } from "../../src/client/index.ts";
+import { endsWithHost } from "../../src/config/installer-tokens.ts";
 import { oldHostsWarning } from "../../src/config/old-hosts.ts";
-import { endsWithHost } from "../../src/config/tokens.ts";
 import { printable } from "../../src/telemetry/printable.ts";
 import { type SuccessfulSurvey, summaryAt, survey, verdictOf } from "../cluster/cluster-survey.ts";
 import { roleOf } from "../cluster/replica-role.ts";
 import { type TargetFlags, withTarget } from "../connection/flags.ts";
 import { clientFor, urlsOf } from "../connection/target.ts";
-import { readSettings } from "../host-settings/settings.ts";
-import { servingOldHosts } from "../install/old-cluster.ts";
-import { judgeName, type PublicName, probePublicNames } from "../install/public-check.ts";
-import { asOwnerOf } from "../system/ownership.ts";
+import type { PublicName } from "../install/public-check.ts";
 import { installationOf } from "../system/paths.ts";
-import { print, printJson, table, warn } from "../terminal/output.ts";
+import { print, printJson, table } from "../terminal/output.ts";
 import { addMemberCommands } from "./members.ts";
 import { withOutputPolicy } from "./output-policy.ts";
 
@@ -65,16 +62,10 @@ async function showCluster({
   ...target
 }: TargetFlags & { readonly check: boolean }): Promise<void> {
   const paths = installationOf(process.env.TROIKA_TOKEN_FILE);
-  // The cluster's status matters most when this host has lost its disk, so that mustn't fail the command.
-  const settings =
-    paths &&
-    (await asOwnerOf(paths.host, () => readSettings(paths.host)).catch((error: Error) =>
-      warn(`the public names weren't checked: ${error.message}`),
-    ));
-  // Dead public names and dead old hosts both cost a timeout, so wait for them in parallel.
-  const probing = settings ? probePublicNames(settings) : undefined;
+  // Load these checks only on a host, because their modules take longer to load than the rest of the command.
+  const host = paths && (await (await import("../install/host-checks.ts")).checkHost(paths));
   // Filter out the old cluster's hosts first, so that we never send them a token.
-  const old = await servingOldHosts(process.env.TROIKA_TOKEN_FILE, settings || undefined);
+  const old = host?.old ?? [];
   const urls = urlsOf(target).filter((url) => !old.includes(url.replace(/\/$/, "")));
   const clientAt = (url: string): Client => clientFor({ ...target, url }, 0);
   const all = await Promise.all(urls.map((url) => survey(url, clientAt(url))));
@@ -92,7 +83,7 @@ async function showCluster({
     : undefined;
   const { summary: own, warnings } = verdictOf(shown, all, endsWithHost(session?.token ?? ""));
   const summary = old.length === 0 ? own : `unhealthy: ${oldHostsWarning(old)}`;
-  const names = (await probing)?.map((probed) => judgeName(probed, shown.health.raft?.founding_id));
+  const names = await host?.publicNames(shown.health.raft?.founding_id);
   if (json) {
     const { health, group, availability, replicas } = shown;
     const addresses = all.map((seen) => ({

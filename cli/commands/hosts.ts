@@ -3,7 +3,7 @@
 import { resolve } from "node:path";
 import type { Command } from "commander";
 import { UsageProblem } from "../../process/problem.ts";
-import { NODE_ID } from "../../src/api/members.ts";
+import { NODE_ID } from "../../src/api/constants.ts";
 import { integerFlag, PORT_MAX } from "../connection/flags.ts";
 import { withPublicName } from "../host-settings/public-names.ts";
 import type { InitOptions } from "../hosts/init.ts";

@@ -4,7 +4,8 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { Problem } from "../../process/problem.ts";
-import { type ClusterView, NODE_ID } from "../../src/api/members.ts";
+import { NODE_ID } from "../../src/api/constants.ts";
+import type { ClusterView } from "../../src/api/members.ts";
 import { ASK_PREFIX } from "../../src/protocol/remote-replica.ts";
 import type { Change, Changed, ChangeRefused, Declined, Observations } from "../../src/protocol/rpc.ts";
 import type { Introduction } from "../../src/replica/bootstrap.ts";

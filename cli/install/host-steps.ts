@@ -5,6 +5,7 @@
 import { chmodSync, existsSync, mkdirSync, rmSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { writePrivate } from "../../process/files/write-private.ts";
+import { FIRST_REPLICA } from "../../src/api/constants.ts";
 import { VERSION } from "../../src/config/version.ts";
 import { trustOwnHost } from "../connection/own-host.ts";
 import { type InstallRecord, updateRecord } from "../hosts/record.ts";
@@ -23,7 +24,7 @@ import type { Plan } from "./plan.ts";
 import type { Restore } from "./plan-restore.ts";
 import type { Source } from "./plan-source.ts";
 import { importBackup } from "./restore.ts";
-import { acceptInvitation, adopt, createCluster, FIRST_REPLICA, renewHosts } from "./root-directory.ts";
+import { acceptInvitation, adopt, createCluster, renewHosts } from "./root-directory.ts";
 
 /** One run of `hosts install`. */
 export interface Installation {

@@ -9,7 +9,7 @@ import { GITIGNORE } from "../../process/files/git-ignore.ts";
 import { readText } from "../../process/files/read-json.ts";
 import { Problem } from "../../process/problem.ts";
 import { describeError } from "../../process/system-error.ts";
-import { NODE_ID } from "../../src/api/members.ts";
+import { NODE_ID } from "../../src/api/constants.ts";
 import { jsonText, pendingJoin } from "../hosts/record.ts";
 import { oldCluster } from "../server/old-hosts.ts";
 import { asOwnerOf } from "../system/ownership.ts";

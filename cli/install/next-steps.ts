@@ -2,7 +2,8 @@
 import { networkInterfaces } from "node:os";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
-import { isFirstAdmin } from "../../src/config/tokens.ts";
+import { FIRST_REPLICA } from "../../src/api/constants.ts";
+import { isFirstAdmin } from "../../src/config/installer-tokens.ts";
 import { VERSION } from "../../src/config/version.ts";
 import { remindToFinalize } from "../cluster/finalize-reminder.ts";
 import { advertisedUrls, coversUrl, localUrl, urlAt, urlHost } from "../host-settings/public-names.ts";
@@ -17,7 +18,6 @@ import type { Joined } from "./join.ts";
 import { oldClusterIn } from "./old-cluster.ts";
 import type { Plan } from "./plan.ts";
 import { chainError } from "./public-check.ts";
-import { FIRST_REPLICA } from "./root-directory.ts";
 
 function printJoined({ settings, variables }: HostFiles, { view, is_voter, has_replaced }: Joined): void {
   if (!is_voter) {

@@ -4,7 +4,7 @@
 
 import { bareHost } from "../../process/addresses.ts";
 import { Problem } from "../../process/problem.ts";
-import { endsWithHost } from "../../src/config/tokens.ts";
+import { endsWithHost } from "../../src/config/installer-tokens.ts";
 import { localUrl } from "../host-settings/public-names.ts";
 import { findOldHosts, type OldCluster } from "../server/old-hosts.ts";
 import { portState } from "../system/ports.ts";

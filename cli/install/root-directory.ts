@@ -6,7 +6,7 @@ import { randomBytes } from "node:crypto";
 import { readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { writePrivate } from "../../process/files/write-private.ts";
-import { NODE_ID } from "../../src/api/members.ts";
+import { FIRST_REPLICA, NODE_ID } from "../../src/api/constants.ts";
 import { REHEARSAL_PREFIX } from "../backup/data-loss.ts";
 import { type InitOptions, initHosts } from "../hosts/init.ts";
 import { installedHost, jsonText, updateRecord } from "../hosts/record.ts";
@@ -16,8 +16,6 @@ import type { Invitation } from "./invitation.ts";
 import type { InstallOptions } from "./options.ts";
 import { ensureToken, tokenName } from "./own-tokens.ts";
 import type { NewCluster } from "./plan-source.ts";
-
-export const FIRST_REPLICA = "coordinator-1";
 
 type Settings = Omit<InitOptions, "directory" | "variables">;
 

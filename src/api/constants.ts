@@ -17,6 +17,10 @@ export const FILE_BYTES_MAX = 64_000_000_000;
 /** The `cursor` to pass in the first request of a paginated bulk action. */
 export const FIRST_CURSOR = "start";
 
+export const NODE_ID = /^coordinator-[1-9]\d{0,3}$/;
+/** The replica of a single server. */
+export const FIRST_REPLICA = "coordinator-1";
+
 export const taskStatuses = TASK_STATUSES;
 
 /**

@@ -1,9 +1,9 @@
 /** Schemas for the members of the cluster and for changes of membership. */
 import * as z from "zod";
 import { ADDRESS, LOCATION_HINTS } from "../config/variables.ts";
+import { NODE_ID } from "./constants.ts";
 import { degraded, fileStoreError, operationStoreError, refusals } from "./overview.ts";
 
-export const NODE_ID = /^coordinator-[1-9]\d{0,3}$/;
 export const NOT_FINALIZED =
   "the upgrade is not finalized, so the newest features are disabled and you can still roll back. Once all replicas run this release, run `troika cluster finalize`";
 const ADDRESS_CHARACTERS_MAX = 256;

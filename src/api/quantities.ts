@@ -1,9 +1,7 @@
 /** Formats counts and durations for the CLI and the dashboard. */
 
-const number = new Intl.NumberFormat("en");
-
 export function count(value: number): string {
-  return number.format(value);
+  return value.toLocaleString("en");
 }
 
 export function plural(value: number, one: string, many = `${one}s`): string {

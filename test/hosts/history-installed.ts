@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { BACKUP_UNIT } from "../../cli/install/backup-job.ts";
 import { readCredentials } from "../../cli/tokens/credentials.ts";
 import { createClient } from "../../src/client/index.ts";
-import { isFirstAdmin } from "../../src/config/tokens.ts";
+import { isFirstAdmin } from "../../src/config/installer-tokens.ts";
 import type { FakeMachine } from "../install/fake-machine.ts";
 import { type History, type HistoryContext, pickVictim, type Step } from "./history.ts";
 import { InstalledHosts, type Invitation } from "./installed-hosts.ts";

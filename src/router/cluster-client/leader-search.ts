@@ -12,7 +12,7 @@
  * - If the platform reports that a replica is overloaded, we don't call it again. If that replica is the
  *   leader, we tell the client to retry later.
  */
-import { NODE_ID } from "../../api/members.ts";
+import { NODE_ID } from "../../api/constants.ts";
 import type { Declined, ReplicaName } from "../../protocol/rpc.ts";
 import type { AttemptResult } from "./call.ts";
 import type { Found, LeaderHint } from "./find-leader.ts";

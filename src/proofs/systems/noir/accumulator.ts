@@ -6,7 +6,8 @@
 // check before every verification, whatever the version of bb.
 
 import { Malformed } from "../../verification/malformed.ts";
-import { isOnCurve, LOW_BITS, numbersIn, PAIRING_WORDS, WORD_BYTES } from "./format.ts";
+import { LOW_BITS, numbersIn, PAIRING_WORDS, WORD_BYTES } from "./format.ts";
+import { isOnCurve } from "./key-check.ts";
 
 const wordsOf = (proof: Uint8Array): bigint[] => numbersIn(proof.subarray(0, PAIRING_WORDS * WORD_BYTES));
 const isZero = (words: readonly bigint[]): boolean => words.every((word) => word === 0n);

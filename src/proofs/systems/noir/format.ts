@@ -3,9 +3,7 @@
 // zero-knowledge, so the definition has to specify both.
 
 import { bytesToHex, hexToBytes } from "@noble/hashes/utils.js";
-import { bn254 } from "../../curves/bn254.ts";
 import { fieldToHex } from "../../encoding/field.ts";
-import { Malformed } from "../../verification/malformed.ts";
 
 export const BB_FORMAT = "5";
 /** The releases of the prover and the witness solver that we test. Keep them in sync with package.json. */
@@ -40,12 +38,6 @@ export const TARGETS = {
 export type Target = keyof typeof TARGETS;
 export const TARGET_NAMES = Object.keys(TARGETS) as [Target, ...Target[]];
 
-/**
- * A key starts with three words: log2 of the row count, the number of public inputs, and the row of the first
- * public input.
- */
-const HEAD_WORDS = 3;
-const KEY_POINTS = 28;
 /** The CRS of the Ignition ceremony has fewer than 2^27 points. */
 const LOG_SIZE_MAX = 26n;
 /** The row of the first public input. In keys from bb 3 and bb 4, it is 1. */
@@ -74,10 +66,6 @@ export function wordsIn(bytes: Uint8Array): Uint8Array[] {
   );
 }
 
-/** Whether two numbers are the reduced coordinates of a finite point of BN254. */
-export const isOnCurve = (x: bigint, y: bigint): boolean =>
-  x < bn254.Fp.ORDER && y < bn254.Fp.ORDER && bn254.g1(x, y) !== undefined;
-
 /**
  * Reads log2 of the circuit's row count from a key. Returns 0 if it is out of range, in which case `checkKey`
  * rejects the key.
@@ -85,36 +73,6 @@ export const isOnCurve = (x: bigint, y: bigint): boolean =>
 export function logSizeOf(key: string): number {
   const word = BigInt(key.slice(0, 2 + 2 * WORD_BYTES));
   return word > LOG_SIZE_MAX ? 0 : Number(word);
-}
-
-/**
- * Checks that a key is well formed and matches the target and the number of public inputs. Throws `Malformed`
- * otherwise.
- */
-export function checkKey(key: string, target: Target, publicWords: number): void {
-  const words = numbersIn(bytesOf(key));
-  const limbs = TARGETS[target].hash === "keccak" ? 1 : 2;
-  const length = HEAD_WORDS + 2 * limbs * KEY_POINTS;
-  if (words.length !== length)
-    throw new Malformed(
-      `the key is ${words.length * WORD_BYTES} bytes, but the target ${target} requires ${length * WORD_BYTES}. ${PROOF_FORMAT}`,
-    );
-  const [, publicCount = 0n, firstRow, ...rest] = words;
-  if (logSizeOf(key) === 0 || firstRow !== BigInt(RESERVED_ROWS))
-    throw new Malformed(`the key comes from a different version of bb. ${PROOF_FORMAT}`);
-  const ownCount = publicCount - BigInt(PAIRING_WORDS);
-  if (ownCount !== BigInt(publicWords))
-    throw new Malformed(
-      `the key has ${ownCount} public inputs, but the ABI has ${publicWords}, so they come from different programs`,
-    );
-  const coordinate = (i: number): bigint =>
-    rest.slice(i * limbs, (i + 1) * limbs).reduceRight((high, low) => (high << LOW_BITS) + low, 0n);
-  for (let point = 0; point < KEY_POINTS; point++) {
-    const [x, y] = [coordinate(2 * point), coordinate(2 * point + 1)];
-    // Allow the point at infinity, which is the commitment to an unused selector.
-    if (x === 0n && y === 0n) continue;
-    if (!isOnCurve(x, y)) throw new Malformed(`point ${point} of the key is not on the curve`);
-  }
 }
 
 /**

@@ -17,7 +17,6 @@ import { hasBb, verifyWithBb } from "./bb-wasm.ts";
 import {
   BB_FORMAT,
   bytesOf,
-  checkKey,
   logSizeOf,
   PROOF_FORMAT,
   TARGET_NAMES,
@@ -25,6 +24,7 @@ import {
   WORD_BYTES,
   WORDS,
 } from "./format.ts";
+import { checkKey } from "./key-check.ts";
 import { publicInputs } from "./values.ts";
 
 const KEY_LENGTH_MAX = 16_384;
