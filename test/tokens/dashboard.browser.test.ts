@@ -83,6 +83,20 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a cluster with
     await page.getByText("Signed in as viewer-1 (viewer)").waitFor();
   });
 
+  test("on a phone, a notice covers neither the header nor the toolbar of a selection", async () => {
+    const { page } = await open("operator", "#/tasks");
+    await page.setViewportSize({ width: 375, height: 700 });
+    await page.locator("tbody input").first().check();
+    await page.getByRole("searchbox").fill("status:done");
+    await page.keyboard.press("Enter");
+    const [header, notice, toolbar] = await Promise.all(
+      ["header.bar", ".notices p", ".selection"].map((selector) => page.locator(selector).boundingBox()),
+    );
+    if (!header || !notice || !toolbar) throw new Error("an element is invisible");
+    expect(notice.y).toBeGreaterThanOrEqual(header.y + header.height);
+    expect(toolbar.y).toBeGreaterThanOrEqual(notice.y + notice.height);
+  });
+
   test("a remembered token regains its role after a failed request, and signing out forgets it", async () => {
     seen = await visit(stage.browser, stage.cluster.url);
     const { page } = seen;
