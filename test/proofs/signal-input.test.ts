@@ -69,7 +69,7 @@ test("a blank is accepted where circom doesn't read it", () => {
   expect(statement(WHOLE, { p: [1, 2], memo: "" }, undefined, { zkey: file }).ok).toBe(true);
 });
 
-test.each([FIELD_ORDER, FIELD_ORDER + 5n, -FIELD_ORDER])(
+test.each([FIELD_ORDER, FIELD_ORDER + 5n, -FIELD_ORDER, 5n - FIELD_ORDER, -(2n ** 128n)])(
   "%s is rejected as a public input or in `expect`, but not as a private input",
   (number) => {
     const [value, detail] = [String(number), expect.stringContaining("outside the field")];
@@ -80,6 +80,12 @@ test.each([FIELD_ORDER, FIELD_ORDER + 5n, -FIELD_ORDER])(
     });
   },
 );
+
+test("the smallest 128-bit signed integer is a valid public input", () => {
+  expect(statement(WHOLE, { p: [1, String(-(2n ** 127n))] })).toMatchObject({
+    statement: { public_inputs: [null, "1", String(FIELD_ORDER - 2n ** 127n)] },
+  });
+});
 
 test("`expect` accepts a bus in every notation", () => {
   for (const pinned of [{ o: [1, 2] }, { o: { y: 2, x: 1 } }, { "o.x": true, "o.y": "02" }]) {
