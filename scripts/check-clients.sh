@@ -42,4 +42,4 @@ needs = {each["name"]: [int(part) for part in (each["rust_version"] or "1").spli
 too_new = [name for name, version in needs.items() if version > needs["troika-client"]]
 sys.exit(f"These crates need a newer Rust than Cargo.toml promises: {too_new}" if too_new else 0)'
 cargo test --quiet --locked --doc
-cargo test --quiet --locked --test runtimes
+cargo test --quiet --locked --test runtimes --test values

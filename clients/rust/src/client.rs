@@ -8,6 +8,7 @@ mod config;
 mod connection_errors;
 mod error;
 mod files;
+mod finite;
 mod holds;
 mod list;
 mod request;
@@ -276,7 +277,8 @@ fn any_call(method: &str, path: &str, body: &(impl Serialize + ?Sized)) -> Resul
     if !path.starts_with('/') {
         return Err(Error::Config("the path must start with a slash".into()));
     }
-    let body = Some(serde_json::to_vec(body)?).filter(|text| text != b"null").unwrap_or_default();
+    let json = finite::to_json("body", body)?;
+    let body = if json.get() == "null" { Vec::new() } else { json.get().into() };
     Ok(Call { method, wait: SLOW_ROUTE_TIME, ..Call::post(path.into(), body, Expected::Anything) })
 }
 

@@ -8,7 +8,7 @@ use serde::Serialize;
 use serde_json::value::{to_raw_value, RawValue};
 
 use super::source::Source;
-use super::File;
+use super::{finite, File};
 
 /// A task to submit. Unset options use the cluster's defaults.
 ///
@@ -41,7 +41,7 @@ impl Default for Request {
 
 impl Request {
     /// Creates a request. `input` must serialize to a JSON object. Integers keep their full precision; use a `RawValue`
-    /// for one that is too large for Rust's integer types.
+    /// for one that is too large for Rust's integer types. NaN or an infinity fails the submission.
     pub fn new(input: &(impl Serialize + ?Sized)) -> Self {
         let (fields, sources, extensions, files, after, requires, tags) = Default::default();
         Self { fields, sources, extensions, files, after, requires, tags, error: None }.set("input", input)
@@ -139,7 +139,7 @@ impl Request {
     }
 
     pub(super) fn set(mut self, field: &'static str, value: &(impl Serialize + ?Sized)) -> Self {
-        match to_raw_value(value) {
+        match finite::to_json(field, value) {
             Ok(raw) => drop(self.fields.insert(field, raw)),
             Err(error) => self.error = self.error.or(Some(error.to_string())),
         }
