@@ -220,6 +220,19 @@ describe.skipIf(!hasToolchains)("the clients", () => {
       }
       expect(proxy.seen).toEqual([]);
     });
+
+    // The driver only creates its client, because `stall_after` sends no request.
+    test.concurrent.for(ALL)("%s: the same hosts count as the local machine", async (language, context) => {
+      const local = ["localhost", "troika.localhost", "127.1.2.3", "[::1]"];
+      const accepted: string[] = [];
+      for (const host of [...local, "0.0.0.0", "[::]", "localhost.", "[::ffff:127.0.0.1]"]) {
+        const { ask } = await connect(language, context, { TROIKA_URL: `http://${host}:1` }, 0);
+        const { error } = await ask({ do: "stall_after", ms: 1 }).catch((exit: Error) => ({ error: exit }));
+        if (error === undefined) accepted.push(host);
+        else expect(error.message, host).toContain("plain HTTP is allowed only for localhost");
+      }
+      expect(accepted).toEqual(local);
+    });
   });
 
   // Linux has no trust store other than OpenSSL's, so the script simulates a keychain by adding the CA to
