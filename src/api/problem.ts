@@ -58,7 +58,7 @@ const kinds = {
   "file-in-use": { status: 409, title: "File in use", retryable: false },
   "file-limit": { status: 409, title: "File storage limit reached", retryable: false },
   "file-lost": { status: 410, title: "File missing from the store", retryable: false },
-  "events-compacted": { status: 410, title: "Events no longer stored", retryable: false },
+  "events-compacted": { status: 410, title: "Events unavailable at this position", retryable: false },
   "too-large": { status: 413, title: "Too large", retryable: false },
   "range-not-satisfiable": { status: 416, title: "Range outside the file", retryable: false },
   "hash-mismatch": { status: 422, title: "File hash mismatch", retryable: false },

@@ -80,7 +80,8 @@ export async function eventsOf(
   if (isCurrent && feed().isAhead(after, engine.appliedIndex))
     return {
       type: "compacted",
-      detail: `the log hasn't reached this position, so the cluster has been reset or restored since; its newest event has seq ${feed().latest(false)}`,
+      is_ahead: true,
+      detail: `the log hasn't reached it, so this is another cluster, or it has been reset or restored; its newest event has seq ${feed().latest(false)}`,
     };
   let cursor = feed().open(after, system, by);
   if (cursor === undefined) return { type: "compacted", detail: feed().oldest };

@@ -400,6 +400,7 @@ describe("with EVENT_RETENTION=5", () => {
         const reply = await small.json<ProblemBody>(ahead, { headers: { accept } });
         expect([reply.status, reply.body.code]).toEqual([410, "events-compacted"]);
         expect(reply.body.detail).toMatch(/hasn't reached/);
+        expect(JSON.stringify(reply.body)).not.toMatch(/no longer stored/);
       }
       expect((await small.json<EventList>(`${ahead}&consistency=stale`)).body.count).toBe(0);
     },
