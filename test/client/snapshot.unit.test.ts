@@ -137,10 +137,15 @@ class Hidden {
   }
 }
 
+/** The class is evaluated from text, so that no compiler rewrites its private field. */
+const instanceOf = (body: string): unknown =>
+  runInNewContext(`const secrets = new WeakMap(), __privateAdd = () => {}; new (class Secret { ${body} })()`);
+
 const UNSENDABLE: readonly (readonly [value: unknown, message: string])[] = [
   [NaN, "is NaN or infinite"],
   [-Infinity, "is NaN or infinite"],
   [Object(NaN), "is NaN or infinite"],
+  [new Date(NaN), "is an invalid Date"],
   [2 ** 53, "pass a bigint"],
   [-31_337e18, "pass a bigint"],
   [new BN(31_337), "toString()"],
@@ -153,6 +158,11 @@ const UNSENDABLE: readonly (readonly [value: unknown, message: string])[] = [
   [[31_337].values(), "would lose its content"],
   [new Error("31337"), "(Error) would lose its content"],
   [new Hidden(), "(Hidden) would lose its content"],
+  [instanceOf("#value = 31337; static read(secret) { return secret.#value; }"), "(Secret) would lose"],
+  [instanceOf("#value = 31337; read = () => this.#value;"), "(Secret) would lose"],
+  // TypeScript and esbuild compile a private field to these forms for older targets.
+  [instanceOf("constructor() { secrets.set(this, 31337); }"), "(Secret) would lose"],
+  [instanceOf("constructor() { __privateAdd(this, secrets, 31337); }"), "(Secret) would lose"],
   [Object.create({ inherited: 31_337 }), "would lose its content"],
   [Promise.resolve(31_337), "await it first"],
 ];
@@ -229,6 +239,7 @@ describe("other values", () => {
       [new Date(0), Buffer.of(1), Uint8Array.of(2), new Uint8Array(), new URL("https://example.com")],
       [new Point(), new Empty(), {}, Object.create(null), runInNewContext("({})"), { missing: undefined }],
       [Number.MAX_SAFE_INTEGER, 0.1, 1e-30, Object(1), Object(""), Object(true), null, undefined],
+      { onChange: () => {}, kind: Symbol("kind") },
       Object.assign(new Map(), { toJSON: () => "map" }),
     ];
     await write(client, { a });
