@@ -52,11 +52,11 @@ describe.runIf(process.platform === "linux").concurrent("commands that exit with
   });
 
   test.each([0, 3_600])(
-    "the pool doesn't wait for a daemon that only reads the result (grace_s: %i)",
+    "with a check, the pool doesn't wait for a daemon that only reads the result (grace_s: %i)",
     async (graceS) => {
       const mark = `troika-test-${randomUUID()}`;
       const script = 'printf whole > "$1"; (exec -a "$0" sleep 600 < "$1") &';
-      expect(await resultOf(command(script, { grace_s: graceS }, mark))).toBe("whole");
+      expect(await resultOf(command(script, { grace_s: graceS, check: ["true"] }, mark))).toBe("whole");
       expect(remainingProcesses(mark)).toEqual([]);
     },
   );
@@ -187,7 +187,8 @@ describe.runIf(process.platform === "linux").concurrent("long-running programs",
 
   test("a program that exits between jobs leaves no processes behind", async () => {
     const mark = `troika-test-${randomUUID()}`;
-    await resultOf(program(`(exec -a ${mark} sleep 600) & printf whole > "$out"; echo {}; exit`));
+    const script = `(exec -a ${mark} sleep 600) & printf whole > "$out"; echo {}; exit`;
+    await resultOf(program(script, { check: ["true"] }));
     await eventually("its daemon has ended", () => remainingProcesses(mark).length === 0);
   });
 });

@@ -174,15 +174,9 @@ describe.runIf(process.platform === "linux").concurrent("long-running programs",
 });
 
 describe.runIf(process.platform === "linux").concurrent("one-shot commands", () => {
-  test("exit code 0 counts as success, even if a leftover daemon is reading the result", async () => {
+  test("exit code 0 counts as success, once the command's other processes have exited", async () => {
     expect(await resultOf(command('printf whole > "$1"'))).toBe("whole");
-    expect(await resultOf(command('printf whole > "$1"; sleep 600 < "$1" &'))).toBe("whole");
-  });
-
-  test("the pool warns if the command leaves a process running", async () => {
-    const [tidy, untidy] = [command('printf whole > "$1"'), command('printf whole > "$1"; sleep 600 &')];
-    await Promise.all([resultOf(tidy), resultOf(untidy)]);
-    expect([tidy.logged, untidy.logged]).toEqual([[], [expect.stringContaining("left a process running")]]);
+    expect(await resultOf(command('printf whole > "$1"; sleep 1 < "$1" &'))).toBe("whole");
   });
 
   test("the attempt fails if a leftover process still has the result open for writing", async () => {
@@ -194,6 +188,40 @@ describe.runIf(process.platform === "linux").concurrent("one-shot commands", () 
     const ready = join(root, randomUUID());
     const daemon = `trap 'printf mo >> "$1"; exit' TERM; touch "${ready}"; sleep 600 & wait`;
     const script = `printf half > "$1"; (${daemon}) & until [ -e "${ready}" ]; do sleep 0.02; done`;
-    await expect(resultOf(command(script))).rejects.toThrow("changed after");
+    await expect(resultOf(command(script, { check: ["true"] }))).rejects.toThrow("changed after");
   });
 });
+
+describe.runIf(process.platform === "linux").concurrent.for([
+  ["a command", (script: string, more: object) => command(`out=$1; ${script}`, more)],
+  ["a long-running program", (script: string, more: object) => program(`${script}; echo {}`, more)],
+] as const)("a process that %s leaves running", ([, start]) => {
+  const appendingAfter = (seconds: number) =>
+    `printf half > "$out"; ({ sleep ${seconds}; printf rest >> "$out"; } &)`;
+
+  test("fails the attempt if it reopens the result later", async () => {
+    await expect(resultOf(start(appendingAfter(2), {}))).rejects.toMatchObject({ code: "no-proof" });
+  });
+
+  test("fails the attempt as a machine fault if it outlasts the grace period", async () => {
+    await expect(resultOf(start(appendingAfter(600), { grace_s: 1 }))).rejects.toMatchObject({
+      code: "no-proof",
+      fault: "machine",
+      message: expect.stringContaining("left a process running"),
+    });
+  });
+
+  test("is allowed if a check accepts the result", async () => {
+    const prover = start('printf whole > "$out"; (sleep 600 &)', { check: ["true"], grace_s: 3_600 });
+    expect([await resultOf(prover), prover.logged]).toEqual(["whole", []]);
+  });
+});
+
+test.runIf(process.platform === "linux")(
+  "a daemon is allowed if the cluster verifies the result",
+  async () => {
+    const run = ["bash", "-c", `echo '{"seal":"0x01","journal":"0x"}'; sleep 600 &`];
+    const prover = serve({ run, grace_s: 3_600 }, { system: "risc0" });
+    expect([(await prover.prove(TASK)).proof, prover.logged]).toMatchObject([{ seal: "0x01" }, []]);
+  },
+);

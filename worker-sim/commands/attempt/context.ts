@@ -9,7 +9,6 @@ import type { CommandProblems } from "../command-problems.ts";
 import type { FailedOutputs } from "../failed-outputs.ts";
 import type { LongRunningJobs } from "../long-running-jobs.ts";
 import type { Slots } from "../slots.ts";
-import type { WarnOnce } from "../warnings.ts";
 
 /** The parts of a command prover that all of its attempts share. */
 export interface CommandContext {
@@ -17,7 +16,6 @@ export interface CommandContext {
   readonly slots: Slots;
   readonly problems: CommandProblems;
   readonly longRunning: LongRunningJobs;
-  readonly warnOnce: WarnOnce;
   readonly cache: ArtifactCache;
   readonly threads: Pick<ThreadProver, "writeWitness">;
   readonly trust: CalculatorTrust;
