@@ -224,9 +224,11 @@ describe("on a cluster", () => {
     }
   });
 
-  const EXACT = '{"wei":1000000000000000001,"rates":[1.50,-0,1e400],"note":"\\"9007199254740993\\""}';
+  const EXACT =
+    '{"wei":1000000000000000001,"rates":[1.50,-0,1e400,0.10000000000000001,1.000000000000000001],"note":"\\"9007199254740993\\""}';
   const [wei, huge] = [new ExactNumber("1000000000000000001"), new ExactNumber("1e400")];
-  const READ = { wei, rates: [1.5, -0, huge], note: '"9007199254740993"' };
+  const ether = new ExactNumber("1.000000000000000001");
+  const READ = { wei, rates: [1.5, -0, huge, 0.1, ether], note: '"9007199254740993"' };
 
   it("every call that returns an operation keeps its large numbers, and offers its exact text", async () => {
     const body = `{"type":"pay","daemon_id":"go","schema_version":3,"payload":${EXACT}}`;

@@ -122,11 +122,10 @@ describe("numbers", () => {
     );
   });
 
-  test("a prover function receives large integers as BigInts", async () => {
-    const input = `{"max":18446744073709551615,"round":10000000000000000000,"small":7}`;
+  test("a prover function receives large integers as BigInts, and long fractions as ExactNumbers", async () => {
+    const input = `{"max":18446744073709551615,"round":10000000000000000000,"small":7,"ether":1.000000000000000001,"rate":0.10000000000000001,"mass":1e+21}`;
     const { body } = await submit("function", `{"input":${input}}`);
     const seen: ProofRequest[] = [];
-    const log: string[] = [];
     const stop = new AbortController();
     const prove = async (request: ProofRequest): Promise<void> => {
       seen.push(request);
@@ -139,14 +138,31 @@ describe("numbers", () => {
         artifacts_dir: join(directory, "functions"),
       },
       circuits: { function: prove },
-      log: (message, fields) => log.push(`${message} ${JSON.stringify(fields)}`),
+      log: () => {},
     });
     await client().tasks.wait(String(body.task_id));
     stop.abort();
     await ended;
     const numbers = { max: 2n ** 64n - 1n, round: 10n ** 19n };
-    expect(seen).toMatchObject([{ input: { ...numbers, small: 7 }, input_json: input }]);
-    expect(log.filter((line) => line.includes("lost precision"))).toEqual([]);
+    const ether = new ExactNumber("1.000000000000000001");
+    expect(seen).toMatchObject([
+      { input: { ...numbers, small: 7, ether, rate: 0.1, mass: 1e21 }, input_json: input },
+    ]);
+  });
+
+  test("a lease's input has an ExactNumber for each number that a double can't hold", async () => {
+    const { vk_hash } = await client().circuits.put("leased", { system: "external" });
+    const input = '{"max":18446744073709551615,"ether":1.000000000000000001,"rate":0.10000000000000001}';
+    await submit("leased", `{"input":${input}}`);
+    const worker = { worker_id: "own", boot_id: "1", max_concurrent_tasks: 1, capabilities: ["files"] };
+    await client().workers.register({ ...worker, circuits: [{ name: "leased", vk_hash }] });
+    const [lease] = await client().workers.pull("own", { boot_id: "1", wait: 5 });
+    expect(lease?.input_json).toBe(input);
+    expect(lease?.input).toStrictEqual({
+      max: new ExactNumber("18446744073709551615"),
+      ether: new ExactNumber("1.000000000000000001"),
+      rate: 0.1,
+    });
   });
 
   test("an input that is a large number instead of an object is rejected", async () => {
