@@ -35,9 +35,9 @@ async function submit(client: Client, tag: string, content: string): Promise<voi
 
 async function eraseAnn(url: string): Promise<void> {
   const cli = async (args: readonly string[]) => (await troika(...args, "--url", url)).output;
-  await cli(documented("cancel --tag ann"));
-  await cli(documented("delete --tag ann"));
-  expect(JSON.parse(await cli([...documented("tasks --tag ann"), "--json"])).items).toEqual([]);
+  await cli(documented("cancel --tag u-4821"));
+  await cli(documented("delete --tag u-4821"));
+  expect(JSON.parse(await cli([...documented("tasks --tag u-4821"), "--json"])).items).toEqual([]);
   const { items } = JSON.parse(await cli([...documented("files"), "--json"]));
   const { file_id } = items.find(({ sha256 }: { sha256: string }) => sha256 === sha256Of("ann-held."));
   expect(await cli(["files"])).toMatch(new RegExp(`${file_id} .* complete +1 hold until`));
@@ -78,12 +78,13 @@ describe.runIf(hasPrograms)("erasing a user's data", { timeout: 180_000 }, () =>
     const { cwd, cleanUp, start, contents } = await newStore();
     const [old, backup] = [await start(), join(cwd, "backup")];
     await old.client.circuits.put("blocks", { system: "external" });
-    for (const user of ["ann", "bob"]) await submit(old.client, user, `${user}-early.`);
+    await submit(old.client, "u-4821", "ann-early.");
+    await submit(old.client, "bob", "bob-early.");
     await old.client.files.upload(new TextEncoder().encode("ann-held."));
     await troika("backup", backup, "--url", old.url);
     await eraseAnn(old.url);
     await expect.poll(contents, { timeout: 60_000 }).toEqual(["bob-early"]);
-    await submit(old.client, "ann", "ann-late.");
+    await submit(old.client, "u-4821", "ann-late.");
     await old.cluster.stop();
 
     const { url, client } = await start();
