@@ -42,10 +42,11 @@ export interface BackupObject {
 export type ObjectOutcome = "present" | "written" | "lacking" | "occupied" | "damaged";
 
 /**
- * Returns the key prefix for a cluster's markers. We hash the ID because keys have a limited character set.
+ * Returns the key prefix for a cluster's markers. They go by its founding, because clusters often have the same
+ * `CLUSTER_ID`. We hash the ID because keys have a limited character set.
  */
-function markerPrefix(clusterId: string): string {
-  return `restoring/${bytesToHex(sha256(utf8ToBytes(clusterId))).slice(0, 32)}/`;
+function markerPrefix(foundingId: string): string {
+  return `restoring/${bytesToHex(sha256(utf8ToBytes(foundingId))).slice(0, 32)}/`;
 }
 
 /**
@@ -60,16 +61,16 @@ async function forEach<Item>(items: readonly Item[], call: (item: Item) => Promi
     if (result.status === "rejected") throw result.reason;
 }
 
-async function mark(store: FileStore, clusterId: string, names: readonly string[]): Promise<void> {
+async function mark(store: FileStore, foundingId: string, names: readonly string[]): Promise<void> {
   const key = names.length === 1 ? names[0] : crypto.randomUUID() + LIST;
   const text = names.join("\n");
-  await putPart(store, markerPrefix(clusterId) + key, new Response(text).body as Bytes, text.length);
+  await putPart(store, markerPrefix(foundingId) + key, new Response(text).body as Bytes, text.length);
 }
 
 /** Writes the objects that are missing or corrupt, and returns each object's outcome by name. */
 export async function restoreObjects(
   store: FileStore,
-  clusterId: string,
+  foundingId: string,
   objects: readonly BackupObject[],
 ): Promise<ReadonlyMap<string, ObjectOutcome>> {
   const outcomes = new Map<string, ObjectOutcome>();
@@ -88,7 +89,7 @@ export async function restoreObjects(
   if (sent.length > 0)
     await mark(
       store,
-      clusterId,
+      foundingId,
       sent.map(({ name }) => name),
     );
   await forEach(sent, async ({ name, sha256, body, bytes }) => {
@@ -114,9 +115,9 @@ export async function restoreObjects(
  */
 export async function* filesBeforeRestore(
   store: FileStore,
-  clusterId: string,
+  foundingId: string,
 ): AsyncGenerator<string[], undefined> {
-  if (store.pages === undefined || (await store.list(markerPrefix(clusterId))).length > 0) return;
+  if (store.pages === undefined || (await store.list(markerPrefix(foundingId))).length > 0) return;
   for await (const keys of store.pages("files/"))
     yield [...new Set(keys.flatMap((key) => /^files\/([0-9a-f-]{36})\//.exec(key)?.[1] ?? []))];
 }
@@ -130,8 +131,8 @@ export interface Marked {
  * Returns the next batch of objects that this cluster has restored. `markers` is empty only if no markers
  * remain.
  */
-export async function markedObjects(store: FileStore, clusterId: string): Promise<Marked> {
-  const prefix = markerPrefix(clusterId);
+export async function markedObjects(store: FileStore, foundingId: string): Promise<Marked> {
+  const prefix = markerPrefix(foundingId);
   const [markers, names]: [string[], string[]] = [[], []];
   for (const key of await store.list(prefix)) {
     if (names.length >= CLEANUP_BATCH_SIZE) break;

@@ -172,6 +172,29 @@ describe("importing a backup directory", () => {
     expect((await client.tasks.get(taskId)).status).toBe("pending");
   });
 
+  describe("if another cluster with the same ID was restored into the bucket, and its cleanup failed", () => {
+    async function sharingCluster() {
+      const production = await emptyCluster();
+      const resume = interceptRequests((_, method) =>
+        method === "DELETE" ? new Response(null, { status: 403 }) : undefined,
+      );
+      expect((await production.cli("import", backup)).errors).toContain("the files were not checked");
+      resume();
+      return emptyCluster(production.bucket);
+    }
+
+    test("still refuses that bucket", async () => {
+      const { cli } = await sharingCluster();
+      await expect(cli("import", backup)).rejects.toThrow("another cluster's files");
+    });
+
+    test("deletes none of its files when it is abandoned", async () => {
+      const { cli, keys } = await sharingCluster();
+      await cli("import", "--abandon");
+      expect(keys()).toEqual(expect.arrayContaining(keysOf(backup, key, trace)));
+    });
+  });
+
   test("refuses another cluster's R2 bucket", async () => {
     const cluster = await startCluster({ variables: { REPLICAS: "1" } });
     onTestFinished(() => cluster.stop());

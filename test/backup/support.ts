@@ -146,12 +146,14 @@ export function convertToLegacyBackup(directory: string): string {
  * that removes the hook.
  */
 export function interceptRequests(
-  handle: (url: string) => Promise<Response | undefined> | Response | undefined,
+  handle: (url: string, method: string | undefined) => Promise<Response | undefined> | Response | undefined,
 ): () => void {
   const realFetch = fetch;
   const spy = vi
     .spyOn(globalThis, "fetch")
-    .mockImplementation(async (url, init) => (await handle(String(url))) ?? realFetch(url, init));
+    .mockImplementation(
+      async (url, init) => (await handle(String(url), init?.method)) ?? realFetch(url, init),
+    );
   onTestFinished(() => spy.mockRestore());
   return () => spy.mockRestore();
 }
