@@ -178,7 +178,7 @@ class BaseEnded:
 
     @property
     def error_code(self) -> str | None:
-        """Why the task failed, as a code such as `invalid-input`. Clusters before 0.15.0 don't report it."""
+        """Why the task failed, as a code such as `invalid-input`."""
         return self.task.get("error_code")
 
     def _completed(self) -> Mapping[str, Any]:

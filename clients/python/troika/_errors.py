@@ -63,7 +63,7 @@ class TaskFailed(Error):
     # Unlike `property`, this still lets a program set an attribute with the same name.
     @cached_property
     def error_code(self) -> str | None:
-        """Why the task failed, as a code such as `invalid-input`. Clusters before 0.15.0 don't report it."""
+        """Why the task failed, as a code such as `invalid-input`."""
         return self.task.get("error_code")
 
 

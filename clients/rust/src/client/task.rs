@@ -40,7 +40,7 @@ pub struct Task {
     /// Whether the cluster verifies the result. Only set if the result is a file.
     pub(super) verified: Option<bool>,
     /// The cause of `error`, as a code such as `invalid-input`. Check `status` first, because an unfinished task keeps
-    /// its last attempt's error. Clusters before 0.15.0 don't report it.
+    /// its last attempt's error.
     #[serde(skip)]
     pub error_code: Option<String>,
     /// The number of the current or last attempt.
