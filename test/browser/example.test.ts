@@ -36,6 +36,7 @@ describe.skipIf(browserMissing() !== undefined)("the example for browsers", () =
   }, 180_000);
   afterAll(async () => {
     await browser?.close();
+    if (example.exitCode !== null) return;
     const exited = once(example, "exit");
     example.kill("SIGINT");
     await exited;
@@ -144,15 +145,22 @@ describe.skipIf(browserMissing() !== undefined)("the example for browsers", () =
 });
 
 test.for([
-  ["a temporary cluster", [], ["may be able to forge proofs", "may reveal a private input"]],
-  ["your own cluster", ["--recipient", "age1"], ["may reveal a private input"]],
-] as const)("with %s, the example warns about a stale key", SLOW, async ([, flags, warnings]) => {
+  ["warns about a development key", [], false, /^Warning: .*may be able to forge proofs/m, 0],
+  ["refuses to register a stale key", [], true, /may reveal a private input/, 1],
+  [
+    "warns about a stale key for your own cluster",
+    ["--recipient", "age1"],
+    true,
+    /^Warning: .*may reveal a private input/m,
+    0,
+  ],
+] as const)("the example %s", SLOW, async ([, flags, isStale, message, exitCode]) => {
   const build = removeOnExit(mkdtempSync(join(tmpdir(), "troika-stale-")));
   cpSync("examples/browser/circuit", build, { recursive: true });
   // A build without public signals: a section that we skip, and then the header of an .r1cs file.
   const words = [1, 2, 2, 4, 0, 0, 1, 64, 0, 32, ...Array(8).fill(1), 4, 0, 0, 3, 4, 0, 1];
   const r1cs = Buffer.concat([Buffer.from("r1cs"), Buffer.from(Uint32Array.from(words).buffer)]);
-  writeFileSync(join(build, "factors.r1cs"), r1cs);
+  if (isStale) writeFileSync(join(build, "factors.r1cs"), r1cs);
   const files = ["wasm", "zkey", "sym"].map((kind) => `--${kind}=${join(build, `factors.${kind}`)}`);
   const args = ["examples/browser/start.ts", "--port=0", ...files, ...flags];
   const env = { ...process.env, TROIKA_URL: "http://127.0.0.1:1" };
@@ -160,7 +168,7 @@ test.for([
   const [errors, closed] = [text(example.stderr), once(example, "close")];
   example.stdout.on("data", (chunk) => String(chunk).includes("Open ") && example.kill("SIGINT"));
   await closed;
-  for (const warning of warnings) expect(await errors).toMatch(new RegExp(`^Warning: .*${warning}`, "m"));
+  expect([await errors, example.exitCode]).toEqual([expect.stringMatching(message), exitCode]);
 });
 
 describe("the example's check of the statement", () => {

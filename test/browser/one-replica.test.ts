@@ -33,7 +33,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a single-repli
   test("a task's page mentions the missing worker only once, and no page offers a leadership transfer", async () => {
     const { page } = await faultlessVisit(stage);
     await page.goto(`/dashboard#/tasks/${taskId}`);
-    await page.getByRole("link", { name: "Connect a worker", exact: true }).waitFor();
+    await page.getByRole("link", { name: "See the workers", exact: true }).waitFor();
     await page.getByRole("button", { name: "Cancel" }).waitFor();
     expect
       .soft((await page.locator(".task").allInnerTexts()).join().match(/no (worker|pool)/gi))

@@ -70,14 +70,21 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a large cluste
     "the view #/%s has at most 15,000 elements, even when fully expanded",
     async (view) => {
       await open(view);
+      const rows = page.locator("tbody tr");
+      // The Log replaces its newest rows with older ones, whereas the other lists grow.
+      const position = async () => (view === "log" ? rows.last().textContent() : rows.count());
       const more = page.getByRole("button", { name: /^(More|Show (older|up to))/ });
       while ((await more.count()) > 0) {
-        const rows = await page.locator("tbody tr").count();
+        const before = await position();
         await more.click();
-        await expect.poll(() => page.locator("tbody tr").count(), WAIT).toBeGreaterThan(rows);
+        await expect.poll(position, WAIT).not.toBe(before);
       }
       if (view === "tasks" || view === "provers") expect(await page.locator("tbody tr").count()).toBe(500);
       expect(await page.locator("*").count()).toBeLessThanOrEqual(ELEMENTS_MAX);
+      if (view !== "log") return;
+      expect(await page.locator(".log-end").textContent()).toBe("Older events are no longer stored.");
+      await page.getByRole("button", { name: "Show the newest" }).click();
+      await expect.poll(() => page.locator("tbody tr").count(), WAIT).toBe(100);
     },
   );
 

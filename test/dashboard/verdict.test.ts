@@ -204,7 +204,7 @@ test("the headline shows the problem that blocks the most tasks", () => {
 test("a pause doesn't hide a lost pool", () => {
   const none = { leased: 0, provers: 0, slots: 0 };
   const circuits = {
-    held: { ...none, waiting: 2, paused: true },
+    held: { ...none, waiting: 2, paused: true as const },
     gpu: { ...none, waiting: 1, lost_pools: 1 },
   };
   expect(verdict({ circuits })).toMatchObject({

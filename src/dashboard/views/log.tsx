@@ -1,6 +1,6 @@
 /** The log page, which lists system events, client events or operations, newest first. */
 import { type Signal, useSignal } from "@preact/signals";
-import type { ComponentChildren } from "preact";
+import { type ComponentChildren, toChildArray } from "preact";
 import { useEffect, useRef } from "preact/hooks";
 import type { OperationView } from "../../api/operations.ts";
 import { follow, tooMany } from "../live/events.ts";
@@ -25,6 +25,10 @@ import { StatusIcon } from "../parts/status.tsx";
 import { href, navigate, route } from "../routes.ts";
 
 const STEP = 100;
+/** Beyond this many rows, older ones replace the newest. */
+const ROWS_MAX = 1_000;
+/** Less than {@link ROWS_MAX}, so that the rows that the user was reading stay. */
+const STEP_MAX = 800;
 /** The ID of the very first event, which depends on whether system events are included. */
 const FIRST: ReadonlySet<string> = new Set(["0.0", "1"]);
 
@@ -50,15 +54,22 @@ function Lines<Item>({
   readonly number?: string;
   readonly children: ComponentChildren;
 }) {
-  const more = (): void => {
-    wanted.value *= 2;
+  const load = (number: number): void => {
+    wanted.value = number;
     void reload();
   };
+  const rows = toChildArray(children);
+  const more = (): void => load(Math.min(2 * wanted.value, Math.min(wanted.value, rows.length) + STEP_MAX));
   return (
     <>
       {error !== undefined && <Failure error={error} retry={reload} />}
       {value === undefined && error === undefined && <Loading />}
       {value?.items.length === 0 && empty}
+      {rows.length > ROWS_MAX && (
+        <Button tone="quiet" icon="back" onClick={() => load(STEP)}>
+          Show the newest
+        </Button>
+      )}
       {value !== undefined && value.items.length > 0 && (
         <div class={stale ? "stale" : undefined}>
           <table class="log">
@@ -74,7 +85,7 @@ function Lines<Item>({
                 </th>
               </tr>
             </thead>
-            <tbody>{children}</tbody>
+            <tbody>{rows.slice(-ROWS_MAX)}</tbody>
           </table>
           <footer class="log-end">
             {value.whole ? <p class="muted">{oldest}</p> : <Button onClick={more}>Show older</Button>}
