@@ -20,6 +20,8 @@ export interface Row {
   readonly target?: number;
   /** The link of the main case, which has the large input and runs without `--rows`. Defaults to `loopback`. */
   readonly mainLink?: Link;
+  /** Set if the row has no main case, because it is slow and other rows cover most of its work. */
+  readonly isExtra?: boolean;
   /** Defaults to `single`. */
   readonly cluster?: ClusterKind;
   /** Set if the work sends no requests, so that the slow link would make no difference. */

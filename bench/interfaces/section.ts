@@ -26,6 +26,7 @@ const ROWS: readonly Row[] = [
   ...SEALING_ROWS,
   ...VERIFYING_ROWS,
   ...TASK_ROWS,
+  // These leave their tasks behind, so they must be the last rows on the single host.
   ...WAIT_ROWS,
   ...PRODUCTION_TRANSFER_ROWS,
 ];
@@ -37,7 +38,7 @@ function casesOf(row: Row) {
     links.map((link) => {
       const size = factor * (link === "80ms" ? (row.smallAt80ms ?? row.small) : row.small);
       const target = size === factors.large * row.small ? row.target : undefined;
-      const isMain = scale === "large" && link === (row.mainLink ?? "loopback");
+      const isMain = !row.isExtra && scale === "large" && link === (row.mainLink ?? "loopback");
       return { name: `${row.name}/${scale}/${link}`, row, size, link, target, isMain };
     }),
   );
