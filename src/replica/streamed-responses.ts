@@ -2,18 +2,18 @@
 
 import { HEARTBEAT_HEADER, LATEST_SEQ_HEADER } from "../api/constants.ts";
 import { renderOperation, renderTime } from "../api/render.ts";
-import type { EventLoop } from "../protocol/event-loop.ts";
 import type { Compacted, Declined, QueryResults, ReadEvents } from "../protocol/rpc.ts";
 import { LazyTimer } from "../runtime/lazy-timer.ts";
 import type { Caller, FeedCursor, FeedReader, StateMachine } from "../state-machine/index.ts";
 import type { Engine } from "./engine.ts";
 import { noFreeSlot } from "./events/client-slots.ts";
 import { HEARTBEAT_MS } from "./events/event-streams.ts";
+import type { ReadPace } from "./read-pace.ts";
 import { RecountedExport } from "./recounted-export.ts";
 
 export type ExportSource = Pick<
   Engine,
-  "appliedIndex" | "stateMachine" | "closed" | "overflowOf" | "store" | "eventLoop"
+  "appliedIndex" | "stateMachine" | "closed" | "overflowOf" | "store" | "readPace"
 >;
 
 const CHUNK_EVENTS = 500;
@@ -37,7 +37,7 @@ const EXPORT_IDLE_TIMEOUT_MS = 600_000;
  * @param next Returns the next chunk, and whether it is the last.
  */
 function streamingResponse(
-  eventLoop: EventLoop,
+  pace: ReadPace,
   contentType: string,
   appliedIndex: number,
   next: () => { readonly text: string; readonly done: boolean },
@@ -46,14 +46,14 @@ function streamingResponse(
   const encoder = new TextEncoder();
   const body = new ReadableStream<Uint8Array>({
     async pull(controller) {
-      // Skip empty chunks, because the stream won't call `pull` again unless we enqueue something.
-      let chunk = next();
-      while (chunk.text === "" && !chunk.done) {
-        await eventLoop.yield();
-        chunk = next();
+      for (; ; await pace.yield()) {
+        if (pace.mustYield) continue;
+        const { text, done } = pace.counted(next());
+        if (text !== "") controller.enqueue(encoder.encode(text));
+        if (done) controller.close();
+        // Skip empty chunks, because the stream won't call `pull` again unless we enqueue something.
+        if (text !== "" || done) return;
       }
-      if (chunk.text !== "") controller.enqueue(encoder.encode(chunk.text));
-      if (chunk.done) controller.close();
     },
     cancel,
   });
@@ -116,7 +116,7 @@ export async function eventsOf(
     leftMs = end === "timeout" ? 0 : until - Date.now();
   }
   const last = system || request.after === "latest" ? (after ?? "0") : undefined;
-  const page = streamEvents(engine.eventLoop, feed, engine.appliedIndex, cursor, limit, last);
+  const page = streamEvents(engine.readPace, feed, engine.appliedIndex, cursor, limit, last);
   for (const [name, value] of Object.entries(latestSeq())) page.headers.set(name, value);
   return page;
 }
@@ -129,7 +129,7 @@ export async function eventsOf(
  *   if there are no events. A page that ends early always includes the field.
  */
 export function streamEvents(
-  eventLoop: EventLoop,
+  pace: ReadPace,
   feed: () => FeedReader,
   appliedIndex: number,
   cursor: FeedCursor,
@@ -142,7 +142,7 @@ export function streamEvents(
   const ids: string[] = [];
   const times: (string | null)[] = [];
   let opening = '{"events":[';
-  return streamingResponse(eventLoop, "application/json", appliedIndex, () => {
+  return streamingResponse(pace, "application/json", appliedIndex, () => {
     const read = feed().read(at, Math.min(CHUNK_EVENTS, limit - count), CHUNK_CHARACTERS);
     // If the next event has been deleted in the meantime, end the page. The reader's next request then fails,
     // which tells it that it has missed events.
@@ -171,14 +171,14 @@ export function streamEvents(
 
 /** Streams all operations up to log index `appliedIndex` as newline-delimited JSON, in log order. */
 export function streamOperations(
-  eventLoop: EventLoop,
+  pace: ReadPace,
   stateMachine: () => StateMachine,
   appliedIndex: number,
   by?: Caller,
 ): Response {
   let after = 0;
   const last = stateMachine().feed.completeTo(appliedIndex);
-  return streamingResponse(eventLoop, "application/x-ndjson", last, () => {
+  return streamingResponse(pace, "application/x-ndjson", last, () => {
     const query = { type: "operations", after, limit: CHUNK_OPERATIONS, ...(by && { by }) } as const;
     const { items, next_cursor } = stateMachine().query(query) as QueryResults["operations"];
     after = Number(next_cursor ?? after);
@@ -230,5 +230,5 @@ export function streamExport(engine: ExportSource, clusterId: string, exportId: 
       if (!hasMore) close();
     }
   };
-  return streamingResponse(engine.eventLoop, "application/x-ndjson", appliedIndex, next, close);
+  return streamingResponse(engine.readPace, "application/x-ndjson", appliedIndex, next, close);
 }

@@ -1,9 +1,11 @@
 /** Tests how a replica streams the body of `GET /events` in chunks. */
 
-import { expect, test } from "vitest";
+import { setImmediate as settled } from "node:timers/promises";
+import { expect, onTestFinished, test, vi } from "vitest";
 import type { EventList } from "../../src/api/events.ts";
 import { EventLoop } from "../../src/protocol/event-loop.ts";
 import type { Engine } from "../../src/replica/engine.ts";
+import { ReadPace } from "../../src/replica/read-pace.ts";
 import { eventsOf, streamEvents } from "../../src/replica/streamed-responses.ts";
 import type { Caller } from "../../src/state-machine/index.ts";
 import { Machine, START } from "../state-machine/machine.ts";
@@ -21,7 +23,7 @@ function listed(machine: Machine, after: number, limit?: number, by?: Caller): R
   const { feed } = machine.coordinator;
   const cursor = feed.open(String(after), false, by);
   if (cursor === undefined) throw new Error(`no events after ${after} are stored`);
-  return streamEvents(new EventLoop(), () => feed, machine.log.length, cursor, limit);
+  return streamEvents(new ReadPace(new EventLoop()), () => feed, machine.log.length, cursor, limit);
 }
 
 /** The timestamp that all entries in these tests have. */
@@ -40,6 +42,29 @@ test("chunks are bounded in size, and together contain every event once and in o
   expect(pieces.length).toBeGreaterThan(20);
   expect(Math.max(...pieces.map((piece) => piece.length))).toBeLessThan(160_000);
   expect(pieces.join("")).toBe(`{"events":[${bodies.join(",")}],"count":300}`);
+});
+
+test("a large event is listed for a few readers at a time, and reaches all of them", async () => {
+  const body = JSON.stringify("x".repeat(600_000));
+  const machine = holding([body]);
+  const { feed } = machine.coordinator;
+  const cursor = feed.open("0", false);
+  if (cursor === undefined) throw new Error("the feed didn't open");
+  vi.useFakeTimers({ toFake: ["setTimeout"] });
+  onTestFinished(() => void vi.useRealTimers());
+  const pace = new ReadPace(new EventLoop());
+  let reads = 0;
+  const countedFeed = () => {
+    reads++;
+    return feed;
+  };
+  const pages = Array.from({ length: 10 }, () =>
+    streamEvents(pace, countedFeed, machine.log.length, cursor).text(),
+  );
+  await settled();
+  expect(reads).toBe(2);
+  await vi.runAllTimersAsync();
+  expect(await Promise.all(pages)).toEqual(Array(10).fill(`{"events":[${body}],"count":1}`));
 });
 
 test("small events are combined into one chunk, which respects the cursor and limit", async () => {
@@ -71,7 +96,12 @@ test("a long poll reports events that were deleted while it waited", async () =>
     const more = async () => {
       for (const body of ["1", "2", "3"]) machine.apply({ ...APPEND, body, retain: 1 });
     };
-    const engine = { stateMachine: machine.coordinator, appliedIndex: 3, eventStreams: { more } };
+    const engine = {
+      readPace: new ReadPace(new EventLoop()),
+      stateMachine: machine.coordinator,
+      appliedIndex: 3,
+      eventStreams: { more },
+    };
     return eventsOf(engine as unknown as Engine, {
       consistency: "linearizable",
       wait_ms: 60_000,

@@ -31,6 +31,28 @@ export const bodyMemory: readonly Mutation[] = [
     ),
   },
   {
+    id: "event-streams-unpaced",
+    fault: "a large event is in memory once for each stream",
+    file: "src/replica/events/event-streams.ts",
+    before: "this.#pace.counted(this.#next())",
+    after: "this.#next()",
+    killer: test(
+      "test/replica/event-streams.test.ts",
+      "a large event is sent to a few streams at a time, and reaches all of them",
+    ),
+  },
+  {
+    id: "event-pages-unpaced",
+    fault: "a large event is in memory once for each long poll",
+    file: "src/replica/streamed-responses.ts",
+    before: "pace.counted(next())",
+    after: "next()",
+    killer: test(
+      "test/replica/streamed-responses.test.ts",
+      "a large event is listed for a few readers at a time, and reaches all of them",
+    ),
+  },
+  {
     id: "submitter-displaces-worker",
     fault: "a submitter's upload makes a completion fail",
     file: ORDER,
