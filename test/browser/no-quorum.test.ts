@@ -16,7 +16,8 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard without a quorum"
   let taskId: string;
 
   beforeAll(async () => {
-    stage = await openStage();
+    // The page of an idle cluster would notice each change only after 30 seconds or more.
+    stage = await openStage({ variables: { SLEEP_AFTER_MS: "0" } });
     const { cluster } = stage;
     taskId = await submitTask(cluster);
     await new TestProver(cluster, "prover-1").register({ circuits: [] });

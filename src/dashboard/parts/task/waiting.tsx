@@ -80,8 +80,8 @@ function Reasons({ task }: Props) {
   if (!isQueued(status)) return <Reason task={task} />;
   const delayed =
     task.waiting?.for !== "retry" && not_before !== undefined && not_before > (overview.value?.now ?? "");
-  // If the circuit has no worker at all, `Reason` already says so.
-  const isRepeated = task.waiting?.for === "worker" && task.requires === undefined;
+  // If the circuit has no worker at all, `Reason` already says so, and only further needs are news.
+  const isRepeated = task.waiting?.for === "worker" && (task.requires ?? task.files) === undefined;
   return (
     <>
       <Reason task={task} />
