@@ -42,3 +42,13 @@ test("a line that is too long is rejected before it ends", async () => {
   expect(await linesOf(Buffer.from("abc\nabc"), 1, { limit })).toEqual(["abc", "abc"]);
   await expect(linesOf(Buffer.from("abcd\n"), 1, { limit })).rejects.toThrow("too long");
 });
+
+test("a first chunk of one byte survives a reader that reuses its buffer", async () => {
+  async function* reusing(text: string): AsyncGenerator<Uint8Array> {
+    const buffer = new Uint8Array(1);
+    for (const byte of Buffer.from(text)) yield buffer.fill(byte);
+  }
+  let decoded = "";
+  for await (const text of decodeChunks(reusing('{"a":1}'))) decoded += text;
+  expect(decoded).toBe('{"a":1}');
+});
