@@ -1,5 +1,5 @@
 /** Tests the order in which `submit --each` flushes and renames a result, and what a failed save leaves. */
-import { existsSync, mkdtempSync, promises, readdirSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, promises, readdirSync, rmSync, statSync } from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
 import { tmpdir } from "node:os";
 import { join, relative } from "node:path";
@@ -96,4 +96,26 @@ test("the secret's name is on disk before any input is sealed with it", async ()
   const secret = await duplicateSecretIn(results.records);
   expect(flushed).toContain("duplicate-secret");
   expect(await duplicateSecretIn(results.records)).toBe(secret);
+});
+
+test("runs that start together in a new directory get the secret that a rerun finds", async () => {
+  const { results } = await newDirectory();
+  const secrets = await Promise.all(NAMES.map(() => duplicateSecretIn(results.records)));
+  expect(new Set(secrets)).toEqual(new Set([await duplicateSecretIn(results.records)]));
+  expect(readdirSync(results.records).filter((name) => name.includes("secret"))).toEqual([
+    "duplicate-secret",
+  ]);
+  expect(statSync(join(results.records, "duplicate-secret")).mode & 0o777).toBe(0o600);
+});
+
+test("the secret is kept on a file system without hard links", async () => {
+  const { results } = await newDirectory();
+  const spy = vi.spyOn(promises, "link").mockRejectedValue(Object.assign(new Error(), { code: "EPERM" }));
+  syncBuiltinESMExports();
+  onTestFinished(() => {
+    spy.mockRestore();
+    syncBuiltinESMExports();
+  });
+  expect(await duplicateSecretIn(results.records)).toBe(await duplicateSecretIn(results.records));
+  expect(spy).toHaveBeenCalledOnce();
 });
