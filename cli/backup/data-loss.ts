@@ -119,8 +119,8 @@ export async function reasonToHold(
     );
   }
   if (state.type === "damaged") return "its export or manifest is damaged";
-  // Hold a backup without a `founding_id` only if the cluster now reports one. Older releases never do, so we
-  // would otherwise hold all of their backups until the disk was full.
+  // Hold a backup without a `founding_id` only if the cluster now reports one. If a proxy removes that header,
+  // we would otherwise hold every backup until the disk was full.
   if (founding_id === undefined && origin.founding_id !== undefined)
     return "it doesn't record which cluster it came from";
   return next.has_forked || hasForgotten(origin, settings) ? ROLLED_BACK : undefined;

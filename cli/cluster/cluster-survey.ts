@@ -73,10 +73,7 @@ export async function survey(url: string, client: Client): Promise<Survey> {
   }
 }
 
-/**
- * Returns a message if the addresses lead to different clusters. Older releases are skipped, because they
- * don't report a `founding_id`.
- */
+/** Returns a message if the addresses lead to different clusters. */
 export function describeSplit(seen: readonly Pick<Survey, "url" | "health">[]): string | undefined {
   const urls = new Map<string, readonly string[]>();
   for (const { url, health } of seen) {

@@ -48,7 +48,7 @@ export async function findOldHosts(old: OldCluster, here: string | undefined): P
     if (other === undefined || (own !== undefined && other.founding_id === own.founding_id)) return false;
     if (old.founding_id !== undefined && other.founding_id !== undefined)
       return other.founding_id === old.founding_id;
-    // Old releases have no ID to compare. We then rely on the clients' addresses, but not on the machines'
+    // Old backups have no ID to compare. We then rely on the clients' addresses, but not on the machines'
     // other addresses, which may have been reassigned.
     if (!old.urls.includes(url)) return false;
     if (old.founding_id !== undefined || own !== undefined || here === undefined) return true;

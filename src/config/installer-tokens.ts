@@ -2,8 +2,8 @@
 
 /**
  * Whether this is a name that the installer uses for root's token or the backup job's. These tokens may
- * differ between hosts, so they are excluded from the digest that hosts use to compare their tokens. Release
- * 0.8.0 computes the same digest, so this rule can't change.
+ * differ between hosts, so they are excluded from the digest that hosts use to compare their tokens. The
+ * previous release computes the same digest during an upgrade, so this rule can't change.
  */
 export const isInstallerToken = (name: string): boolean =>
   /^(?:admin|nightly-backup)(?:-coordinator-\d+)?(?:-\d+)?$/.test(name);

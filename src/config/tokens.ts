@@ -1,9 +1,8 @@
 /**
  * Defines the entries of `TROIKA_TOKENS`.
  *
- * Routers on older releases read the same list during a deployment or after a rollback. They reject the
- * entire list if it contains an unknown role, but silently ignore unknown fields. So we only write roles that
- * they know, and we hash tokens that use newer fields differently, so that older routers don't accept them.
+ * Existing lists store the `backup` role as `viewer` with a flag, and hash the tokens that have that flag or
+ * `circuits` with a prefix. Neither can change without invalidating those tokens.
  */
 import * as z from "zod";
 import { LIMITED_ROLES, type TokenSecret } from "../state-machine/token-records.ts";
@@ -28,9 +27,7 @@ export const tokensAllowed =
 export interface TokenEntry {
   readonly name: string;
   readonly role: Exclude<Role, "backup">;
-  /**
-   * Set if the token's real role is `backup`. In that case, `role` is `viewer` for the sake of older routers.
-   */
+  /** Set if the token's real role is `backup`. In that case, `role` is `viewer`. */
   readonly backup?: true;
   /** The token is limited to the circuits that match one of these patterns. */
   readonly circuits?: readonly string[];
@@ -58,18 +55,15 @@ export function storedRole(role: Role): Rights {
   return role === "backup" ? { role: "viewer", backup: true } : { role };
 }
 
-/**
- * Whether the token uses fields that older routers ignore. Those routers would grant such a token the wrong
- * permissions.
- */
+/** Whether the token has fields without which it would get the wrong permissions. */
 export function hasNewerRights({ backup, circuits }: Rights): boolean {
   return backup !== undefined || circuits !== undefined;
 }
 
 /**
- * Returns the text to hash for a token. Tokens with newer fields get a prefix, so that older routers don't
- * recognize them. The holder can't just send the prefixed text, because no release accepts a token containing
- * a space.
+ * Returns the text to hash for a token. Tokens with newer fields get a prefix, so that they stop working if
+ * those fields are removed. The holder can't just send the prefixed text, because a token can't contain a
+ * space.
  */
 export function hashedText(token: string, newerRights: boolean): string {
   return newerRights ? `restricted ${token}` : token;
