@@ -3,7 +3,6 @@
  * `input`. A task option among bare inputs would just be passed to the prover, and a circuit input next to
  * `input` would be dropped.
  */
-import * as z from "zod";
 import { UsageProblem } from "../../process/problem.ts";
 import type { CircuitResponse } from "../../src/api/circuits.ts";
 import { OPTION_NAMES } from "../../src/api/task-options.ts";
@@ -16,7 +15,9 @@ import { hasFileReferences, hasParentIds, isSealed, registeredSubmission } from 
 import { warnOnce } from "../connection/target.ts";
 
 const OUTPUT_CONDITIONS = ["sha256", "prefix", "equals"];
-const named = z.array(z.object({ name: z.string() })).catch([]);
+
+const namesOf = (list: unknown): readonly string[] =>
+  Array.isArray(list) ? list.map((item) => item?.name).filter((name) => typeof name === "string") : [];
 
 const isObject = (value: unknown): value is object =>
   typeof value === "object" && value !== null && !Array.isArray(value) && !(value instanceof ExactNumber);
@@ -30,7 +31,7 @@ function knownInputs(circuit: object): readonly string[] {
     readonly signals?: unknown;
     readonly abi?: { readonly parameters?: unknown };
   };
-  return [...named.parse(signals), ...named.parse(abi?.parameters)].map(({ name }) => rootOf(name));
+  return [...namesOf(signals), ...namesOf(abi?.parameters)].map((name) => rootOf(name));
 }
 
 /**

@@ -4,54 +4,12 @@
  * the circuit can make us reject a submission, but can never make us reveal more inputs.
  */
 import { existsSync } from "node:fs";
-import { readFile } from "node:fs/promises";
-import * as z from "zod";
 import { Problem } from "../../process/problem.ts";
 import type { RegisteredCircuit } from "../../src/api/circuits.ts";
-import { decodeText, parseJson } from "../../src/api/json-file.ts";
 import { rootOf } from "../../src/proofs/inputs/signal-input.ts";
 import { RETURN } from "../../src/proofs/systems/noir/abi.ts";
-import { withFileErrors } from "../circuits/source.ts";
 import { didYouMean } from "../terminal/did-you-mean.ts";
-
-const signals = z.array(z.object({ name: z.string(), from: z.string().optional() }));
-const parameters = z.array(z.object({ name: z.string(), visibility: z.string() }));
-
-const inputsAmong = (all: z.output<typeof signals>): readonly string[] =>
-  all.filter(({ from }) => from === "input").map(({ name }) => name);
-
-/** Extracts the public input names from a compiled Noir program or a circuit definition. */
-const publicInputsSchema = z.union([
-  z
-    .object({ abi: z.object({ parameters }) })
-    .transform(({ abi }) =>
-      abi.parameters.filter((one) => one.visibility === "public").map(({ name }) => name),
-    ),
-  z.object({ signals }).transform((definition) => inputsAmong(definition.signals)),
-]);
-
-const splitNames = (text: string): readonly string[] => text.match(/[^,\s]+/g) ?? [];
-
-async function namesIn(path: string): Promise<readonly string[]> {
-  const names = await withFileErrors(path, async () => {
-    const text = decodeText(await readFile(path));
-    if (!/\.circom$/i.test(path)) {
-      const content = parseJson(text);
-      // noir_wasm nests its output under `program`.
-      return (
-        publicInputsSchema.safeParse(content).data ??
-        publicInputsSchema.safeParse(Object(content).program).data
-      );
-    }
-    const code = text.replaceAll(/\/\/.*|\/\*[\s\S]*?\*\//g, " ");
-    const main = /\bcomponent\s+main\s*(?:\{\s*public\s*\[([^\]]*)\]\s*\}\s*)?=/.exec(code);
-    return main === null ? undefined : splitNames(main[1] ?? "");
-  });
-  if (names !== undefined) return names;
-  throw new Problem(
-    `${path} doesn't list a circuit's public inputs. Use the .circom file that has the main component, a compiled Noir program, or a circuit definition.`,
-  );
-}
+import { inputsAmong, splitNames } from "./name-lists.ts";
 
 const withoutIndexes = (name: string): string => `${name}.`.replaceAll(/\[\d+\]/g, "");
 
@@ -83,7 +41,10 @@ export async function publicNames(
   if (flag === undefined && needed.size === 0) return [];
   const usual = [`${name}.circom`, `circuits/${name}.circom`, `target/${name}.json`];
   const file = flag === undefined ? usual.find(existsSync) : /^@(.+)/s.exec(flag)?.[1];
-  const names = file === undefined ? splitNames(flag ?? "") : await namesIn(file);
+  const names =
+    file === undefined
+      ? splitNames(flag ?? "")
+      : await (await import("./public-names-file.ts")).namesIn(file);
   const roots = new Set(names.map(rootOf));
   const source = file ?? "--public";
   const secret = [...roots].find((one) => !needed.has(one) && !(one === RETURN && circuit.system === "noir"));

@@ -23,7 +23,7 @@ const COMMON = ["@exodus/bytes", "commander"];
 test.for([
   { command: "tasks", more: [] },
   { command: "cluster", more: [] },
-  { command: "submit", more: ["@noble/curves", "@noble/hashes", "smol-toml", "zod"] },
+  { command: "submit", more: ["@noble/hashes", "smol-toml"] },
 ])("$command loads only the packages that it needs", async ({ command, more }) => {
   const args = ["--input-type=module", "-e", PROGRAM, command];
   const { stdout } = await promisify(execFile)(process.execPath, args);

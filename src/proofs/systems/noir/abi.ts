@@ -2,14 +2,6 @@
 // as a list of field elements ("words"). A proof's public inputs are the words of the public parameters, in
 // order, followed by those of the return value.
 
-import * as z from "zod";
-import { isNestedUpTo } from "../fields.ts";
-
-/** We limit the size of an ABI, because pools fetch the ABIs of all circuits in a single list. */
-const ABI_LENGTH_MAX = 100_000;
-/** The nesting limit for an ABI. Each level of nesting in an input can take three levels in its type. */
-const LEVELS_MAX = 100;
-
 export type AbiType =
   | { readonly kind: "field" | "boolean" }
   | { readonly kind: "integer"; readonly sign: "signed" | "unsigned"; readonly width: number }
@@ -21,72 +13,13 @@ export type AbiType =
       readonly fields: readonly { readonly name: string; readonly type: AbiType }[];
     };
 
+export type Abi = {
+  parameters: { name: string; type: AbiType; visibility: "public" | "private" }[];
+  return_type: { abi_type: AbiType; visibility: "public" } | null;
+};
+
 /** The name that we give the return value. It is a Noir keyword, so it can't collide with a parameter. */
 export const RETURN = "return";
-
-const name = z
-  .string()
-  .regex(/^[A-Za-z_][A-Za-z0-9_]{0,127}$/, { error: "must be a Noir identifier" })
-  .refine((given) => given !== RETURN, { error: "must not be a keyword" });
-const length = z
-  .int()
-  .min(0)
-  .max(2 ** 32);
-
-const abiType: z.ZodType<AbiType> = z.lazy(() =>
-  z.discriminatedUnion("kind", [
-    z.object({ kind: z.enum(["field", "boolean"]) }),
-    z.object({
-      kind: z.literal("integer"),
-      sign: z.enum(["signed", "unsigned"]),
-      width: z.int().min(1).max(128),
-    }),
-    z.object({ kind: z.literal("string"), length }),
-    z.object({ kind: z.literal("array"), length, type: abiType }),
-    z.object({ kind: z.literal("tuple"), fields: z.array(abiType) }),
-    z.object({ kind: z.literal("struct"), fields: z.array(z.object({ name, type: abiType })) }),
-  ]),
-);
-
-const DATA_BUS = "bb cannot prove programs with call_data or return_data";
-
-/**
- * The ABI schema. It strips fields that don't affect how values are encoded, such as struct paths and
- * assertion messages.
- */
-const types = z
-  .object({
-    parameters: z.array(
-      z.object({
-        name,
-        type: abiType,
-        visibility: z.enum(["public", "private"], { error: `must be public or private: ${DATA_BUS}` }),
-      }),
-    ),
-    return_type: z
-      .object({
-        abi_type: abiType,
-        visibility: z.literal("public", { error: `must be public: ${DATA_BUS}` }),
-      })
-      .nullable()
-      .default(null),
-  })
-  .refine(({ parameters }) => new Set(parameters.map(({ name }) => name)).size === parameters.length, {
-    error: "must not have two parameters with the same name",
-  })
-  .refine((given) => JSON.stringify(given).length <= ABI_LENGTH_MAX, {
-    error: `must be at most ${ABI_LENGTH_MAX} bytes`,
-  });
-export type Abi = z.output<typeof types>;
-
-/**
- * The ABI schema with a depth check in front, so that deeply nested input never reaches the recursive type
- * schema.
- */
-export const abi = z
-  .looseObject({})
-  .refine((given) => isNestedUpTo(LEVELS_MAX, given), { error: "is nested too deeply", abort: true })
-  .pipe(types as z.ZodType<Abi, Record<string, unknown>>);
 
 export function wordCount(type: AbiType): number {
   switch (type.kind) {

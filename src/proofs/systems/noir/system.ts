@@ -11,7 +11,8 @@ import { inOneStep } from "../../verification/steps.ts";
 import { circuitInput, signalDifference } from "../circom/statement.ts";
 import { commonFields } from "../fields.ts";
 import type { ProofSystem } from "../system.ts";
-import { abi, signalsOf } from "./abi.ts";
+import { signalsOf } from "./abi.ts";
+import { abi } from "./abi-schema.ts";
 import { checkAccumulator } from "./accumulator.ts";
 import { hasBb, verifyWithBb } from "./bb-wasm.ts";
 import {
