@@ -276,7 +276,11 @@ test.each([
   ['[{"n":101}]\n[{"n":102}]', /wrong\.jsonl:2 has extra text/],
   ['{\n"n":101\n}', /^wrong\.jsonl has an input that spans several lines[^\n]*$/],
   ["n\tm\n1\t2", /looks like CSV.*--ifs tab/],
-  [Buffer.from('{"n":"größer"}', "latin1"), /neither UTF-8 nor UTF-16/],
+  [Buffer.from('{"n":"größer"}', "latin1"), /wrong\.jsonl is neither UTF-8 nor UTF-16/],
+  [
+    Buffer.from('{"n":"größer"}', "utf16le"),
+    /wrong\.jsonl is neither UTF-8 nor UTF-16 with a byte order mark/,
+  ],
   ["\n", /has no inputs/],
 ])("submits nothing if the file contains %j", async (content, message) => {
   const { code, text } = await submit(
