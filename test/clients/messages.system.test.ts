@@ -61,16 +61,16 @@ describe.skipIf(!hasToolchains)("the clients' messages", () => {
   );
 
   each(ALL, "a repeated warning is logged once", async ({ run, submit, stderr }) => {
-    await cluster.client.circuits.put("guest", { system: "risc0", image_id: `0x${"11".repeat(32)}` });
-    await submit({ input: unique() }, "guest");
-    await submit({ input: unique() }, "guest");
-    await run({ do: "batch", circuit: "guest", requests: [{ input: unique() }, { input: unique() }] });
+    const misnamed = () => ({ input: unique(), name: "n".repeat(1_000) });
+    await submit(misnamed());
+    await submit(misnamed());
+    await run({ do: "batch", circuit: "idle", requests: [misnamed(), misnamed()] });
     // A different warning shows that we have read all of the earlier output.
-    await submit({ input: unique(), name: "n".repeat(1_000) });
-    await eventually("the last warning is logged", async () =>
-      stderr().includes("the field name was ignored"),
-    );
-    expect(stderr().match(/GHSA-g6qg-9j8p-7j87/g)).toHaveLength(1);
+    const input = unique();
+    for (const days of [1, 2])
+      await submit({ input, deadline: new Date(Date.now() + days * 86_400_000).toISOString() });
+    await eventually("the last warning is logged", async () => stderr().includes("keeps its deadline"));
+    expect(stderr().match(/the field name was ignored/g)).toHaveLength(1);
   });
 
   // Only Python has its own timeout error. JavaScript's wait returns the unfinished task, and Go and Rust
