@@ -43,12 +43,18 @@ describe("an invalid proof of almost 5 MiB", () => {
     const worker = new TestProver(cluster, "w", 2);
     await worker.register();
     await submitTask(cluster, { max_attempts: 1 });
-    const junk = Object.fromEntries(Array.from({ length: 350_000 }, (_, at) => [`k${at}`, 0]));
+    const junkOf = (length: number, prefix: string) =>
+      Object.fromEntries(Array.from({ length }, (_, at) => [`${prefix}${at}`, 0]));
     const leases = await worker.take(2);
     const before = await term();
     for (const { lease_id } of leases) {
-      const { status, body } = await worker.complete(lease_id, { proof: junk, public_inputs: [] });
-      expect([status, body.code]).toEqual([422, "proof-invalid"]);
+      const outcomeOf = async (proof: object) => {
+        const { status, body } = await worker.complete(lease_id, { proof, public_inputs: [] });
+        return [status, body.code];
+      };
+      // The first proof has more values than a body may, and the second has almost as many as it may.
+      expect(await outcomeOf(junkOf(350_000, "k"))).toEqual([413, "too-large"]);
+      expect(await outcomeOf(junkOf(250_000, "long-key-"))).toEqual([422, "proof-invalid"]);
     }
     expect(await term()).toBe(before);
   });
