@@ -58,7 +58,10 @@ function filesWithSecret(directory: string): readonly string[] {
 export async function startSealedFixture() {
   const directory = mkdtempSync(join(tmpdir(), "troika sealed-"));
   const at = (...names: readonly string[]): string => join(directory, ...names);
-  const cluster = await startCluster({ directory: at("cluster"), variables: PATIENT_TIMING });
+  const cluster = await startCluster({
+    directory: at("cluster"),
+    variables: { ...PATIENT_TIMING, INPUT_RETENTION: "until-deleted" },
+  });
   const sent: Buffer[][] = [];
   const sockets = new Set<Socket>();
   const proxy = createServer((near) => {

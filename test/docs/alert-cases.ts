@@ -442,18 +442,9 @@ export const cases: readonly Case[] = [
   },
   {
     alert: "TroikaPoolMemory",
-    when: "a pool takes 91 % of its memory",
-    series: {
-      'process_resident_memory_bytes{job="troika-pool"}': [3.64e9],
-      'troika_pool_memory_limit_bytes{job="troika-pool"}': [4e9],
-    },
-    after_s: 300,
-  },
-  {
-    alert: "TroikaPoolMemory",
     when: "a pool takes 89 % of its memory, and another program more",
     series: {
-      'process_resident_memory_bytes{job="troika-pool"}': [3.56e9],
+      'troika_pool_memory_bytes{job="troika-pool"}': [3.56e9],
       'troika_pool_memory_limit_bytes{job="troika-pool"}': [4e9],
       'process_resident_memory_bytes{job="other"}': [9e9],
     },

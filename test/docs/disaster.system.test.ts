@@ -48,7 +48,7 @@ test("no proof is computed twice and no file is lost when two replicas lose thei
   const deploy = async (CLUSTER_ID: string): Promise<Cluster> =>
     startCluster({
       directory: join(scratch, "storage"),
-      variables: { CLUSTER_ID, TROIKA_TOKENS, LEASE_MS: String(LEASE_MS) },
+      variables: { CLUSTER_ID, TROIKA_TOKENS, LEASE_MS: String(LEASE_MS), INPUT_RETENTION: "until-deleted" },
     });
   let cluster = await deploy("troika");
   await ready(cluster);

@@ -7,13 +7,14 @@
  * well as Python, Rust and Go for the `job` helpers.
  */
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
+import { execFile, spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { mkdtempSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { promisify } from "node:util";
 import { createClient } from "../../src/client/index.ts";
 import { RULES_VERSION } from "../../src/state-machine/index.ts";
 import { eventually, ready, startCluster } from "../cluster/harness.ts";
@@ -137,6 +138,22 @@ async function finishesAfterUpgrade(checkouts: readonly URL[], worker: URL): Pro
   }
 }
 
+/** Checks that an import needs `--reuse-bucket` if the cluster that runs `worker` can't check its bucket. */
+async function guardsImport(worker: URL): Promise<void> {
+  const cluster = await startCluster({}, worker);
+  try {
+    await ready(cluster);
+    const args = [join(newDirectory(), "export.jsonl"), "--url", cluster.url];
+    const troika = (...words: string[]) =>
+      promisify(execFile)(process.execPath, [fileURLToPath(new URL("cli/main.ts", ours)), ...words]);
+    await troika("export", ...args);
+    await assert.rejects(troika("import", ...args), /can't check whether its bucket/);
+    assert.match((await troika("import", ...args, "--reuse-bucket")).stdout, /^Imported/);
+  } finally {
+    await cluster.stop();
+  }
+}
+
 const ours = new URL("../..", import.meta.url);
 const released = new URL("..", (await checkOut(commitOf(LAST_RELEASE), console.log)).entry);
 const releasedWorker = new URL("test/support/zkvm-worker.ts", released);
@@ -144,6 +161,8 @@ await proves(released, ZKVM_WORKER);
 console.log(`ok: the pool of ${LAST_RELEASE} with this cluster`);
 await proves(ours, releasedWorker);
 console.log(`ok: this pool with the cluster of ${LAST_RELEASE}`);
+await guardsImport(releasedWorker);
+console.log(`ok: this CLI's import into the cluster of ${LAST_RELEASE}`);
 await checkInputLists(released);
 console.log(`ok: the CLI and pool of ${LAST_RELEASE} with a circuit that has an input list`);
 await checkHelpers(released, console.log);

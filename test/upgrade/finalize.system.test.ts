@@ -49,8 +49,7 @@ const refusalBy = (name: string) => ({
 
 test("a cluster keeps the old state machine version and can roll back until every member confirms the new one", async () => {
   const { cluster } = group.client;
-  const leader = await group.leader();
-  await expect(cluster.finalize()).rejects.toMatchObject(refusalBy(leader));
+  await expect(cluster.finalize()).rejects.toMatchObject(refusalBy("the leader"));
 
   await run("new", ...REPLICAS);
   expect(await rulesAfterWrite()).toBe(AUTOMATIC_RULES);

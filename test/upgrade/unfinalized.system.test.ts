@@ -70,10 +70,7 @@ test("before finalizing, the older release can import an export that contains an
   onTestFinished(() => release.close());
   const older = new ClusterController(release.url);
   await older.ready();
-  await expect(troika("import", file, "--url", release.url)).rejects.toThrow(
-    "can't check whether its bucket",
-  );
-  await troika("import", file, "--reuse-bucket", "--url", release.url);
+  await troika("import", file, "--url", release.url);
   expect(await older.client.tasks.get(task_id)).toMatchObject({ status: "pending" });
 });
 
