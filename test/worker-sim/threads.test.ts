@@ -55,7 +55,9 @@ const invalid = (message: string) => ({ code: "invalid-input", message: expect.s
 test("an `input` file adds private signals, and may repeat the task's inline signals", async () => {
   const run = (content: string | Buffer) => threads.run({ ...mul, task_files: { input: written(content) } });
   expect(await run('{"s":3}')).toMatchObject({ public_inputs: ["6", "2"] });
-  expect(await run(Buffer.from('\ufeff{"p":"0x2","s":4}', "utf16le"))).toMatchObject({ public_inputs: ["8", "2"] });
+  expect(await run(Buffer.from('\ufeff{"p":"0x2","s":4}', "utf16le"))).toMatchObject({
+    public_inputs: ["8", "2"],
+  });
   await expect(run('{"p":3,"s":4}')).rejects.toMatchObject(invalid("files.input.p differs from input.p"));
   await expect(run('{"s":12345678901234567890}')).rejects.toMatchObject(
     invalid("files.input.s is 2^53 or larger"),
