@@ -300,3 +300,21 @@ describe("a worker that is lost while it drains", () => {
     expect(machine.task("a")).toMatchObject({ status: "in_progress", losses: 0 });
   });
 });
+
+// A restarted replica loads its workers in another order than the one in which they registered.
+test.for(["lost", "draining", "unable"])("a waiting task names the same %s worker in any order", (reason) => {
+  const named = ["abc", "cab", "bca"].map((order) => {
+    const machine = new Machine();
+    machine.submit({ task_id: "t" });
+    for (const workerId of order) {
+      const ids = { worker_id: workerId, boot_id: "boot-1" };
+      const offer = reason === "unable" ? { circuits: [], problems: [{ reason: "disk full" }] } : {};
+      const worker = { ...ids, max_concurrent_tasks: 1, circuits: ["merkle"], labels: {}, ...offer };
+      machine.apply({ type: "register-worker", worker });
+      if (reason === "lost") machine.apply({ type: "set-worker-state", ...ids, state: "dead" });
+      if (reason === "draining") machine.apply({ type: "drain-worker", worker_id: workerId });
+    }
+    return machine.coordinator.query({ type: "task", task_id: "t" });
+  });
+  expect(named).toMatchObject(Array(3).fill({ waiting: { [reason]: "a" } }));
+});
