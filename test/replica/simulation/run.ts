@@ -52,6 +52,7 @@ export class Run {
   #export:
     | {
         readonly engine: Engine;
+        readonly instance: { readonly destroyed: boolean } | undefined;
         readonly expected: string;
         /** How many lost rows can't affect this export, because they were repaired or are on another replica. */
         readonly harmlessLosses: number;
@@ -166,7 +167,15 @@ export class Run {
       if (engine) {
         const reader = (streamExport(engine, "troika", EXPORT_ID).body as ReadableStream).getReader();
         const harmlessLosses = lostRows.count - (engine === victim ? 1 : 0);
-        this.#export = { engine, expected: cluster.model.export(), harmlessLosses, reader, text: "" };
+        const instance = cluster.instanceOf(engine);
+        this.#export = {
+          engine,
+          instance,
+          expected: cluster.model.export(),
+          harmlessLosses,
+          reader,
+          text: "",
+        };
       }
       if (this.#export === undefined) return;
       const { value, done } = await cluster.wait(this.#export.reader.read());
@@ -181,7 +190,9 @@ export class Run {
       // An export must fail if it meets a lost row. We may read that error only after the repair.
       const metLoss =
         isRecordDamage(error) && lostRows.count > (this.#export?.harmlessLosses ?? lostRows.count);
-      if (!metLoss && !/interrupted|too slowly/.test(String(error)))
+      // A destroyed instance's timers never fire. A real client would lose its connection instead of waiting.
+      const isCut = this.#export?.instance?.destroyed && /not within/.test(String(error));
+      if (!metLoss && !isCut && !/interrupted|too slowly/.test(String(error)))
         this.#report.unexpected("an export threw", error);
     }
     await flushPromises();
