@@ -28,11 +28,14 @@ function manyTasks(batch: number): Body {
 }
 
 test.each([
-  ["STORAGE_MB", "30", largeTask],
-  ["MEMORY_MB", "64", manyTasks],
-])("a cluster that has reached %s can be restored", async (setting, value, command) => {
-  const variables = { [setting]: value, MAX_BACKLOG_BYTES: "20000000" };
-  group = await Group.founded({ variables });
+  ["STORAGE_MB", "30", "30", largeTask],
+  ["MEMORY_MB", "64", "64", manyTasks],
+  // With 74 MB, a cluster holds as many tasks as 0.15.0 did with 64 MB, so the import needs the reserve.
+  ["MEMORY_MB", "74", "64", manyTasks],
+])("a cluster that has reached %s=%s can be restored with %s", async (setting, source, target, command) => {
+  const found = (value: string) =>
+    Group.founded({ variables: { [setting]: value, MAX_BACKLOG_BYTES: "20000000" } });
+  group = await found(source);
   let response: ProposeResponse;
   let count = 0;
   do response = await group.time.outcome(group.propose(command(count++)));
@@ -44,7 +47,7 @@ test.each([
     .map((line) => JSON.parse(line));
   group.release();
 
-  group = await Group.founded({ variables });
+  group = await found(target);
   const step = command === largeTask ? 6 : 256;
   for (let at = 0; at < items.length; at += step) {
     const lines = { export_id: "e", first: at + 1, items: items.slice(at, at + step) };

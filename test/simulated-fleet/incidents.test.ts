@@ -139,7 +139,7 @@ incident("ten urgent tasks fail after ten minutes each", {
     ...many(10, { proof_ms: 10 * MINUTE, share: 1, flaw: "memory" as const, priority: 100 }),
     ...many(600, { proof_ms: MINUTE }),
   ],
-  bounds: { done_at: 15.5 * HOUR, bad_ended_at: 48 * HOUR, commands: 4_600 },
+  bounds: { median_end: 10 * HOUR, done_at: 15.35 * HOUR, bad_ended_at: 48 * HOUR, commands: 4_600 },
 });
 
 incident("one task crashes everywhere", {

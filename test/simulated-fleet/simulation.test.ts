@@ -62,10 +62,6 @@ test.each([
 });
 
 // This is a regression test for a bug in the pool, but the seed triggers it only on state machine version 12.
-test("an urgent task starts first even if the response that grants its lease is delayed", async () => {
-  expect((await simulate(scenarioOf(8_400_750), { rules: 12 })).violations).toEqual([]);
-});
-
 test("on state machine version 9, the simulator detects urgent tasks waiting behind prefetched ones", async () => {
   let found = false;
   for (const seed of SEEDS)

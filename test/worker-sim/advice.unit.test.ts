@@ -7,7 +7,7 @@ import type { HeartbeatResponse, LeaseOffer } from "../../src/api/workers.ts";
 import { Machine, NO_DEMAND } from "../../worker-sim/machine/admission-control.ts";
 import { CircuitPauses } from "../../worker-sim/pool/jobs/circuit-pauses.ts";
 import { createJobRunner, type JobRunnerOptions } from "../../worker-sim/pool/jobs/job-runner.ts";
-import { Jobs } from "../../worker-sim/pool/jobs/jobs.ts";
+import { type Job, Jobs } from "../../worker-sim/pool/jobs/jobs.ts";
 import { PoolMetrics } from "../../worker-sim/pool/metrics.ts";
 
 const leaseOf = (id: string, advice: object = {}) =>
@@ -71,4 +71,20 @@ test("an urgent task still starts first if the lease that it was told to overtak
   runner.follow({ leases, missing: [] } as unknown as HeartbeatResponse, runner.listing());
   await runner.finished();
   expect(proved).toEqual(["running", "urgent", "usual"]);
+});
+
+test("an urgent task starts first if the lease that it overtakes ended before its grant arrived", () => {
+  const jobs = new Jobs(3);
+  const [ended, usual] = [jobs.add(leaseOf("ended")), jobs.add(leaseOf("usual"))] as [Job, Job];
+  jobs.move(usual, "waiting");
+  jobs.remove(ended);
+  jobs.add(leaseOf("urgent", { ahead_of: "ended" }));
+  expect(jobs.all.map(({ lease }) => lease.task_id)).toEqual(["urgent", "usual"]);
+});
+
+test("a task keeps its place when it continues under a new lease", () => {
+  const jobs = new Jobs(3);
+  for (const id of ["urgent", "usual"]) jobs.add(leaseOf(id));
+  jobs.continueUnder(leaseOf("urgent", { lease_id: "renewed", attempt: 2 }));
+  expect(jobs.all.map(({ lease }) => lease.lease_id)).toEqual(["renewed", "usual"]);
 });

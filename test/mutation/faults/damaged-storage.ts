@@ -235,7 +235,10 @@ export const damagedStorage: readonly Mutation[] = [
     file: "src/replica/leader/admission.ts",
     before: 'command.type === "import-line" ? this.#importFull : this.stateFull',
     after: "this.stateFull",
-    killer: test("test/replica/full-import.test.ts", "a cluster that has reached %s can be restored"),
+    killer: test(
+      "test/replica/full-import.test.ts",
+      "a cluster that has reached %s=%s can be restored with %s",
+    ),
   },
   {
     id: "deleted-record-returns",

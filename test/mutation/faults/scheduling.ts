@@ -47,8 +47,19 @@ export const scheduling: readonly Mutation[] = [
     before: "const replaces = this.#finished",
     after: "const replaces = job.keeps_slot && this.#finished",
     killer: test(
-      "test/simulated-fleet/simulation.test.ts",
-      "an urgent task starts first even if the response that grants its lease is delayed",
+      "test/worker-sim/advice.unit.test.ts",
+      "an urgent task starts first if the lease that it overtakes ended before its grant arrived",
+    ),
+  },
+  {
+    id: "new-lease-goes-last",
+    fault: "an urgent task goes last in its pool when it continues under a new lease",
+    file: "worker-sim/pool/jobs/jobs.ts",
+    before: "this.putAhead(job, next?.lease.lease_id);",
+    after: "",
+    killer: test(
+      "test/worker-sim/advice.unit.test.ts",
+      "a task keeps its place when it continues under a new lease",
     ),
   },
   {
