@@ -15,9 +15,9 @@ const leaseOf = (id: string, advice: object = {}) =>
 
 /**
  * Creates a single-slot runner whose proofs finish immediately, and records which tasks it proves and
- * releases.
+ * releases. The cluster's heartbeat responses say that the leases in `lost` were taken back.
  */
-function recordedRunner() {
+function recordedRunner(lost: readonly string[] = []) {
   const proved: string[] = [];
   const released: string[] = [];
   const ended = new AbortController();
@@ -46,8 +46,11 @@ function recordedRunner() {
     isEnding: () => false,
     report() {
       const listing = runner.listing();
-      const leases = listing.map(({ lease_id }) => ({ lease_id, directive: "continue" }));
-      runner.follow({ leases, missing: [] } as unknown as HeartbeatResponse, listing);
+      const leases = listing.map(({ lease_id }) => ({
+        lease_id,
+        directive: lost.includes(lease_id) ? "lost" : "continue",
+      }));
+      setImmediate(() => runner.follow({ leases, missing: [] } as unknown as HeartbeatResponse, listing));
     },
     onResize() {},
     onError(error: unknown) {
@@ -62,6 +65,14 @@ test("a task doesn't start if its grant is resent while the circuit is paused", 
   runner.take([leaseOf("paused", { halted: true }), leaseOf("other")]);
   await runner.finished();
   expect({ proved, released }).toEqual({ proved: ["other"], released: ["paused"] });
+});
+
+test("a prefetched task doesn't start if the cluster has taken it back", async () => {
+  const { runner, proved } = recordedRunner(["taken"]);
+  runner.take([leaseOf("running"), leaseOf("taken"), leaseOf("kept")]);
+  expect(runner.listing().map(({ phase }) => phase)).toContain("waiting");
+  await runner.finished();
+  expect(proved).toEqual(["running", "kept"]);
 });
 
 test("an urgent task still starts first if the lease that it was told to overtake no longer exists", async () => {

@@ -353,6 +353,8 @@ test("a pool ignores addresses with a different scheme, a remote host's loopback
     "https://c",
   ];
   expect(await bookFor("https://a")(member(2, { client_urls: clientUrls }))).toEqual(["https://c"]);
+  const local = member(2, { client_urls: ["http://localhost:2", "https://localhost:3"] });
+  expect(await bookFor("https://localhost:1")(local)).toEqual(["https://localhost:3"]);
 });
 
 test("a pool that reaches its cluster through a local tunnel learns no plain HTTP address of another machine", async () => {

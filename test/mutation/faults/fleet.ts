@@ -37,7 +37,7 @@ export const fleet: readonly Mutation[] = [
     file: "worker-sim/pool/jobs/job-admission.ts",
     before: 'await until(job, () => job.reported?.phase === "proving");',
     after: "",
-    killer,
+    killer: test(ADVICE, "a prefetched task doesn't start if the cluster has taken it back"),
   },
   {
     id: "proof-not-continued",
