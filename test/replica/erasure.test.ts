@@ -27,6 +27,13 @@ function tablesWith(text: string): readonly string[] {
   return [...new Set(found)].sort();
 }
 
+/** Writes a row that an interrupted snapshot download could have left. */
+function leaveStagedRows(replica: string): void {
+  const { disk } = group.platform.instance(replica);
+  new Store(storageOn(disk)).stageTables().putLive(1, "MARKED");
+  disk.flush();
+}
+
 function submission(taskId: string, secret: string, inputBytes = 10): Extract<Body, { type: "submit-task" }> {
   return {
     type: "submit-task",
@@ -174,23 +181,28 @@ test("a deleted task's input is purged even if a later task with the same ID has
   expect((await grant(9)).outcome).toMatchObject({ leases: [needed, needed] });
 });
 
-test("rows left by an interrupted snapshot download survive a restart, but not a purge", async () => {
+test("rows left by an interrupted snapshot download are purged", async () => {
   group = await Group.founded();
-  const { disk } = group.platform.instance(group.followers[0]);
-  const leaveRows = (): void => {
-    new Store(storageOn(disk)).stageTables().putLive(1, "MARKED");
-    disk.flush();
-  };
   await leaseSecrets();
-  leaveRows();
+  leaveStagedRows(group.followers[0]);
   await complete();
   await group.time.pass(TEN_MINUTES);
   expect(tablesWith("MARKED")).toEqual([]);
-  leaveRows();
-  group.platform.kill();
+});
+
+test("an interrupted download survives a restart, until the replica catches up from the log", async () => {
+  group = await Group.founded();
+  const [follower] = group.followers;
   await group.apply(EVENT);
   await group.time.pass(1_000);
+  leaveStagedRows(follower);
+  group.platform.instance(follower).destroy();
+  await group.time.outcome(group.read(follower));
+  await group.time.pass(1_000);
   expect(tablesWith("MARKED")).toEqual(["live_1"]);
+  await group.apply(EVENT);
+  await group.time.pass(1_000);
+  expect(tablesWith("MARKED")).toEqual([]);
 });
 
 test("a kept input is purged when its task is deleted or ages out", async () => {

@@ -336,11 +336,19 @@ export const replica: readonly Mutation[] = [
     id: "staged-tables-not-purged",
     fault: "erased inputs stay in the rows of an interrupted download",
     file: "src/replica/snapshot/purge.ts",
-    before: "store.dropStaged();",
+    before: "index > this.#stagedKeptThrough",
+    after: "false",
+    killer: test("test/replica/erasure.test.ts", "rows left by an interrupted snapshot download are purged"),
+  },
+  {
+    id: "abandoned-download-kept",
+    fault: "the rows of an interrupted download take up disk space although nothing needs them",
+    file: "src/replica/snapshot/purge.ts",
+    before: "this.#dropAbandonedDownload();",
     after: "",
     killer: test(
       "test/replica/erasure.test.ts",
-      "rows left by an interrupted snapshot download survive a restart, but not a purge",
+      "an interrupted download survives a restart, until the replica catches up from the log",
     ),
   },
   {
