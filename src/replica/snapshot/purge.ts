@@ -19,8 +19,6 @@ export class Purge {
    * after a restart.
    */
   #stagedKeptThrough: number | undefined;
-  /** Where the log ended at startup, or during the last download. Undefined if no download can have left rows. */
-  #logEndAtDownload: number | undefined;
   /**
    * The purge's progress: the index up to which the log has been purged, and the remaining segments. It is
    * keyed by the record store, so that replacing the store resets the progress.
@@ -33,7 +31,6 @@ export class Purge {
     this.#applier = applier;
     this.#checkpoint = checkpoint;
     this.#downloading = downloading;
-    this.#logEndAtDownload = store.log.lastIndex;
   }
 
   /**
@@ -45,7 +42,6 @@ export class Purge {
   step(isLast: () => boolean): boolean {
     const store = this.#store;
     const { rowsWritten } = store;
-    this.#dropAbandonedDownload();
     const index = this.#applier.stateMachine.erasures.purged_index;
     this.#stagedKeptThrough ??= index;
     if (index > this.#stagedKeptThrough && !this.#downloading()) {
@@ -67,19 +63,5 @@ export class Purge {
       store.purgeSegments(segments.splice(0, isLast() ? segments.length : SEGMENTS_PER_EVENT));
     if (segments.length === 0) store.markPurged(index);
     return store.rowsWritten > rowsWritten;
-  }
-
-  /**
-   * Deletes a partially downloaded snapshot once the log grows again, because we then no longer need a snapshot.
-   * A damaged replica keeps the rows for its next attempt at a repair.
-   */
-  #dropAbandonedDownload(): void {
-    const store = this.#store;
-    const { lastIndex } = store.log;
-    if (this.#downloading()) this.#logEndAtDownload = lastIndex;
-    if (lastIndex <= (this.#logEndAtDownload ?? lastIndex)) return;
-    if (store.damage.current !== undefined || store.differsAt !== undefined) return;
-    store.dropStaged();
-    this.#logEndAtDownload = undefined;
   }
 }

@@ -172,7 +172,7 @@ export class TableSet {
   }
 
   liveBody(number: number): string {
-    return this.#long.join(liveOwner(number), this.live.require(number).body);
+    return this.#long.join(liveOwner(number), this.live.require(number).body, this.live);
   }
 
   /** The numbers of all segments, oldest first. */
@@ -225,7 +225,7 @@ export class TableSet {
     }
     const segments = this.live.chunk(after, charactersMax);
     const rows = segments.map(
-      ({ number, body }) => [table, number, this.#long.join(liveOwner(number), body)] as const,
+      ({ number, body }) => [table, number, this.#long.join(liveOwner(number), body, this.live)] as const,
     );
     return { rows, totals: totalsOf(segments) };
   }
