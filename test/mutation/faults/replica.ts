@@ -343,8 +343,8 @@ export const replica: readonly Mutation[] = [
   {
     id: "abandoned-download-kept",
     fault: "the rows of an interrupted download take up disk space although nothing needs them",
-    file: "src/replica/snapshot/purge.ts",
-    before: "this.#dropAbandonedDownload();",
+    file: "src/replica/snapshot/checkpoints.ts",
+    before: "this.#abandonedDownload.update(downloading());",
     after: "",
     killer: test(
       "test/replica/erasure.test.ts",
