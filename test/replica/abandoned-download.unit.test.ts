@@ -45,3 +45,14 @@ test("a repair keeps the rows until the damage is gone", () => {
   download.update(false);
   expect(store.hasStaged).toBe(false);
 });
+
+test("the rows of a repair are deleted even if no event happened during its download", () => {
+  const { store, download, append } = downloading();
+  append(false);
+  store.damage.found(new Damage("records", "wrong checksum"));
+  store.stageTables();
+  download.update(false);
+  store.damage.markRepaired();
+  append(false);
+  expect(store.hasStaged).toBe(false);
+});

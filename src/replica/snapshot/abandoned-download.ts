@@ -6,7 +6,7 @@ import type { Store } from "../storage/store.ts";
 
 export class AbandonedDownload {
   readonly #store: Store;
-  /** Where the log ended at startup, or when a download began. Undefined if no download can have left rows. */
+  /** Where the log ended at startup, or when we began to need a snapshot. Undefined if no rows can be left. */
   #logEnd: number | undefined;
 
   constructor(store: Store) {
@@ -18,9 +18,9 @@ export class AbandonedDownload {
   update(isDownloading: boolean): void {
     const store = this.#store;
     const { lastIndex } = store.log;
-    if (isDownloading) this.#logEnd ??= lastIndex;
     // A damaged replica keeps the rows for its next attempt at a repair.
     const isNeeded = isDownloading || store.damage.current !== undefined || store.differsAt !== undefined;
+    if (isNeeded) this.#logEnd ??= lastIndex;
     if (isNeeded || this.#logEnd === undefined || lastIndex <= this.#logEnd) return;
     store.dropStaged();
     this.#logEnd = undefined;
