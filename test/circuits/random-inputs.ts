@@ -24,10 +24,11 @@ function literal({ pick, below, bigBelow }: Random, isPublic: boolean): unknown 
     FIELD_ORDER - 1n,
     ...(isPublic ? [] : [FIELD_ORDER, bigBelow(2n ** 300n)]),
   ]);
+  const negated = isPublic ? BigInt.asUintN(128, n) : n;
   const hex = n.toString(16);
   const texts = [
     `${n}`,
-    `-${n}`,
+    `-${negated}`,
     `+${n}`,
     `00${n}`,
     ` ${n}\n`,
@@ -36,7 +37,7 @@ function literal({ pick, below, bigBelow }: Random, isPublic: boolean): unknown 
     `0b${n.toString(2)}`,
     `0o${n.toString(8)}`,
   ];
-  return pick([...texts, n, -n, below(10), -1 - below(10), Number.MAX_SAFE_INTEGER, true, false]);
+  return pick([...texts, n, -negated, below(10), -1 - below(10), Number.MAX_SAFE_INTEGER, true, false]);
 }
 
 /**

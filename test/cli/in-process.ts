@@ -1,6 +1,7 @@
 /** Runs the CLI inside the test process, to avoid Node's startup time. */
 import { vi } from "vitest";
 import { resolveSynonyms } from "../../cli/commands/synonyms.ts";
+import { warned } from "../../cli/connection/target.ts";
 import { createProgram, run } from "../../cli/program.ts";
 
 interface Printed {
@@ -10,6 +11,8 @@ interface Printed {
 
 /** Runs a command and returns its output, along with what it threw if it failed. */
 export async function outcomeOf(...typed: readonly string[]): Promise<Printed & { failure?: unknown }> {
+  // A new process wouldn't remember the warnings of earlier commands.
+  warned.clear();
   const printed = { output: "", errors: "" };
   const log = vi.spyOn(console, "log").mockImplementation((line = "") => {
     printed.output += `${line}\n`;

@@ -282,7 +282,11 @@ describe("?include=system", () => {
     await cluster.fault(leader, "isolate");
     const lost = await isolated.find("the loss", (each) => systemName(each) === "raft.leader_lost");
     expect(lost.id).toBeUndefined();
-    const cutOff = await isolated.find("the partition", (each) => systemName(each) === "partition.detected");
+    // Before it steps down, the leader may already report that its followers are unreachable.
+    const cutOff = await isolated.find(
+      "the partition",
+      (each) => systemName(each) === "partition.detected" && each.data.includes(`"node_id":"${leader}"`),
+    );
     expect(JSON.parse(cutOff.data).System["partition.detected"]).toMatchObject({
       node_id: leader,
       lost_quorum: true,
