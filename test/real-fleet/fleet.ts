@@ -81,7 +81,8 @@ export class Machine {
   }
 
   async logs(text: string, times = 1): Promise<void> {
-    await eventually(`the pool logs "${text}"`, () => this.log.split(text).length > times);
+    const pool = { hasExited: () => false, output: () => this.log };
+    await eventually(`the pool logs "${text}"`, () => this.log.split(text).length > times, undefined, pool);
   }
 
   /** The process IDs of the blocking provers, such as `PROVE_SLOWLY`, that have started a proof. */

@@ -5,6 +5,7 @@ import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { pathToFileURL } from "node:url";
 import { describe, expect, type TestContext, test } from "vitest";
+import { shownStatus } from "../../src/api/task-times.ts";
 import { fixedBytes } from "../../worker-sim/prover/memory-estimate.ts";
 import { troika } from "../cli/in-process.ts";
 import { startCluster } from "../cluster/harness.ts";
@@ -267,9 +268,14 @@ describe.concurrent("operating a pool", () => {
   test("no private input is left behind after a second Ctrl-C, or alongside a spooled proof", async (context) => {
     const fleet = await open(context);
     const secret = "marked-secret-0815";
-    await fleet.submit({ input: { secret } });
+    const taskId = await fleet.submit({ input: { secret } });
     const machine = (await fleet.machine(PROVE_SLOWLY, { env: { DRAIN_MS: "600000" } })).start();
     await machine.proves();
+    // A drain releases the task until the cluster has heard that its proof began.
+    await eventually(
+      "the task is in progress",
+      async () => shownStatus(await fleet.client.tasks.get(taskId)) === "in_progress",
+    );
     expect(machine.filesWith(secret)).toHaveLength(1);
     // Under npm, the first Ctrl-C arrives twice, so the pool ignores repeated signals for one second.
     const first = machine.stop("SIGINT");
