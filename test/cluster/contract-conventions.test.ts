@@ -5,7 +5,7 @@
  */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import type { ProblemBody } from "../../src/api/problem.ts";
-import { type Cluster, event, eventually, ready, startCluster } from "./harness.ts";
+import { type Cluster, event, eventually, ready, slowestClock, startCluster } from "./harness.ts";
 import { expectProblem } from "./problems.ts";
 import { submitTask } from "./provers.ts";
 
@@ -209,7 +209,7 @@ describe("long polling and pagination", () => {
       ["?wait=0.3", {}],
       ["", { prefer: "respond-async, wait=1" }],
     ] as const) {
-      const begun = Date.now();
+      const begun = await slowestClock(cluster);
       const { body } = await cluster.json(`/api/v1/tasks/${taskId}${query}`, { headers });
       expect(body.status).toBe("pending");
       expect(Date.now() - begun).toBeGreaterThanOrEqual(290);

@@ -14,6 +14,7 @@ import {
   leaderOf,
   postUntilAcknowledged,
   ready,
+  slowestClock,
   startCluster,
   waitUntilApplied,
 } from "./harness.ts";
@@ -168,7 +169,7 @@ describe("GET /events?after=&wait=", () => {
   test("waits for the next event, for at most the given time", async () => {
     const { seq = 0 } = await append("N", { n: 1 });
     for (const at of everywhere()) {
-      const began = Date.now();
+      const began = await slowestClock(cluster);
       const empty = await cluster.json<EventList>(`${at}/events?after=${seq}&wait=0.3`);
       expect(empty.body).toEqual({ events: [], count: 0 });
       expect(Date.now() - began).toBeGreaterThanOrEqual(290);

@@ -5,7 +5,15 @@
  */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { circuitsOf } from "../../src/proofs/built-in/index.ts";
-import { allHealthy, type Cluster, eventually, ready, startCluster } from "./harness.ts";
+import {
+  allHealthy,
+  type Cluster,
+  eventually,
+  logTime,
+  ready,
+  slowestClock,
+  startCluster,
+} from "./harness.ts";
 import { expectEarlyResponse } from "./long-polls.ts";
 import { attemptsOf, submitTask, TestProver, taskOf } from "./provers.ts";
 
@@ -123,7 +131,7 @@ describe("POST /api/v1/workers/{id}/pull", () => {
   });
 
   test("returns 204 after the full wait if no task arrives", async () => {
-    const began = Date.now();
+    const began = await slowestClock(cluster);
     const { status } = await (await worker("w")).pull(1, 0.4);
     expect(status).toBe(204);
     // The response may arrive up to 10% early, because a replica's clock runs 10% fast while it catches up
@@ -231,7 +239,7 @@ describe("POST /api/v1/workers/{id}/heartbeat", () => {
     await submit(2);
     const prover = await worker("w", 2);
     const [kept = "", omitted = ""] = idsOf(await prover.take(2));
-    const before = Date.now();
+    const before = await logTime(cluster);
     const { body } = await prover.heartbeat([kept, "never.granted.1"]);
     expect(body.leases).toEqual([
       { lease_id: kept, directive: "continue", expires_at: expect.any(String) },
@@ -285,7 +293,7 @@ describe("POST /api/v1/leases/{id}/fail and …/release", () => {
     // A single long poll receives the task, but not until its backoff has elapsed.
     const retried = await prover.pull(1, 20);
     expect(retried.body.leases).toMatchObject([{ task_id: taskId, attempt: 2 }]);
-    expect(Date.now()).toBeGreaterThanOrEqual(Date.parse(task.not_before ?? ""));
+    expect(await logTime(cluster)).toBeGreaterThanOrEqual(Date.parse(task.not_before ?? ""));
   });
 
   test("a non-retryable failure fails the task, and the same input can be resubmitted", async () => {

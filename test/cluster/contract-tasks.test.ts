@@ -3,7 +3,7 @@
  * inputs, contract-provers.test.ts for the prover routes, and deadlines.test.ts for expiry.
  */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
-import { type Cluster, eventually, ready, startCluster } from "./harness.ts";
+import { type Cluster, eventually, logTime, ready, slowestClock, startCluster } from "./harness.ts";
 import { attemptsOf, submitTask, TestProver, taskOf } from "./provers.ts";
 
 const UNKNOWN_ID = "00000000-0000-4000-8000-000000000000";
@@ -61,7 +61,8 @@ describe("POST /api/v1/tasks/{circuit}: optional fields of every submission", ()
   test("delay_ms: the task becomes pending only after the delay", async () => {
     const taskId = await submitTask(cluster, { delay_ms: 500 });
     await eventually("it is pending", async () => (await taskOf(cluster, taskId)).status === "pending");
-    expect(Date.now()).toBeGreaterThanOrEqual(Date.parse((await taskOf(cluster, taskId)).not_before ?? ""));
+    const { not_before = "" } = await taskOf(cluster, taskId);
+    expect(await logTime(cluster)).toBeGreaterThanOrEqual(Date.parse(not_before));
     expect((await prover.takeOne()).task_id).toBe(taskId);
   });
 
@@ -159,7 +160,7 @@ describe("GET /api/v1/tasks/{id}", () => {
 
   test("?wait responds when the task finishes or the wait times out", async () => {
     const taskId = await submitTask(cluster);
-    const began = Date.now();
+    const began = await slowestClock(cluster);
     expect((await cluster.json(`/api/v1/tasks/${taskId}?wait=0.3`)).body.status).toBe("pending");
     expect(Date.now() - began).toBeGreaterThanOrEqual(290);
     const ended = cluster.json(`/api/v1/tasks/${taskId}`, { headers: { prefer: "wait=20" } });

@@ -167,6 +167,23 @@ export function healthyResponse<Body = Record<string, unknown>>(
   });
 }
 
+/**
+ * Returns the time from which to measure that the cluster waits long enough. Under Cloudflare's clock, a busy
+ * replica can be a second behind the real time, and a wait that it starts then ends that much earlier.
+ */
+export async function slowestClock(cluster: Cluster): Promise<number> {
+  if (process.env.CLOCK !== "cloudflare") return Date.now();
+  const { status, body } = await cluster.json<number>("/slowest-clock");
+  if (status !== 200) throw new Error(`reading the replicas' clocks: ${status}`);
+  return body;
+}
+
+/** Returns the log time of the last applied entry. Compare log timestamps with this, not with the real time. */
+export async function logTime(cluster: Cluster): Promise<number> {
+  const { body } = await cluster.json<{ applied_at?: string }>("/api/v1/overview");
+  return Date.parse(body.applied_at ?? "");
+}
+
 /** Waits until every replica responds, knows the leader and reports no problem. */
 export function allHealthy(cluster: Cluster): Promise<boolean> {
   return eventually("every replica is healthy", async () => {

@@ -5,7 +5,15 @@
  */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import type { Observed } from "../support/production-rules.ts";
-import { type Cluster, event, eventually, postUntilAcknowledged, ready, startCluster } from "./harness.ts";
+import {
+  type Cluster,
+  event,
+  eventually,
+  postUntilAcknowledged,
+  ready,
+  slowestClock,
+  startCluster,
+} from "./harness.ts";
 
 let cluster: Cluster;
 beforeAll(async () => {
@@ -27,9 +35,9 @@ test("the cluster wakes from hibernation, and each write waits for durable stora
   });
   await cluster.evict();
   for (const seq of [2, 3, 4]) {
-    const began = performance.now();
+    const began = await slowestClock(cluster);
     expect(await write(`after-${seq}`)).toMatchObject({ seq });
-    expect(performance.now() - began).toBeGreaterThan(330);
+    expect(Date.now() - began).toBeGreaterThan(330);
   }
   const { body } = await cluster.json<Observed>("/production");
   expect(body.instances).toBeGreaterThanOrEqual(6);

@@ -3,7 +3,7 @@
  * proofs.
  */
 import { describe, expect, test } from "vitest";
-import { type Cluster, eventually, leaderOf, startClusterForTest } from "./harness.ts";
+import { type Cluster, eventually, leaderOf, logTime, startClusterForTest } from "./harness.ts";
 import { attemptsOf, prove, submitTask, TestProver, taskOf } from "./provers.ts";
 import { prover } from "./shared-prover.ts";
 
@@ -24,6 +24,13 @@ async function worker(cluster: Cluster, id: string): Promise<TestProver> {
 
 function stateOf(made: TestProver, state: string): Promise<boolean> {
   return eventually(`${made.worker_id} is ${state}`, async () => (await made.view()).body.state === state);
+}
+
+/** Returns the log time at which the task's only attempt ended because its worker was lost. */
+async function lostAt(cluster: Cluster, taskId: string): Promise<number> {
+  const attempts = await attemptsOf(cluster, taskId);
+  expect(attempts).toMatchObject([{ outcome: "worker-lost" }]);
+  return Date.parse(attempts[0]?.ended_at ?? "");
 }
 
 /** Sends heartbeats until `condition` holds. */
@@ -51,11 +58,10 @@ test.concurrent("a new leader waits two full lease periods before declaring any 
   await orphan.takeOne();
   await stateOf(orphan, "suspect");
   const leader = await leaderOf(cluster);
-  const stopping = Date.now();
+  const stopping = await logTime(cluster);
   await cluster.fault(leader, "stop");
   await stateOf(orphan, "dead");
-  expect(Date.now() - stopping).toBeGreaterThanOrEqual(2 * SUSPECT_MS);
-  expect(await attemptsOf(cluster, taskId)).toMatchObject([{ outcome: "worker-lost" }]);
+  expect((await lostAt(cluster, taskId)) - stopping).toBeGreaterThanOrEqual(2 * SUSPECT_MS);
 });
 
 describe.concurrent("a worker that stops sending heartbeats", () => {
@@ -63,17 +69,16 @@ describe.concurrent("a worker that stops sending heartbeats", () => {
     const cluster = await startClusterForTest(context, SUSPECT_OPTIONS);
     const taskId = await submitTask(cluster);
     const silent = await worker(cluster, "silent");
-    const heard = Date.now();
+    const heard = await logTime(cluster);
     await silent.takeOne();
     await stateOf(silent, "suspect");
-    expect(Date.now() - heard).toBeGreaterThanOrEqual(SUSPECT_MS);
+    expect((await logTime(cluster)) - heard).toBeGreaterThanOrEqual(SUSPECT_MS);
     expect(await taskOf(cluster, taskId)).toMatchObject({ status: "assigned" });
 
     await stateOf(silent, "dead");
-    expect(Date.now() - heard).toBeGreaterThanOrEqual(2 * SUSPECT_MS);
+    expect((await lostAt(cluster, taskId)) - heard).toBeGreaterThanOrEqual(2 * SUSPECT_MS);
     expect((await silent.view()).body.leases).toEqual([]);
     expect(await taskOf(cluster, taskId)).toMatchObject({ status: "pending", attempts_spent: 0, losses: 1 });
-    expect(await attemptsOf(cluster, taskId)).toMatchObject([{ outcome: "worker-lost" }]);
     for (const name of cluster.names) {
       await eventually(`${name} shows the dead worker`, async () => {
         const { body } = await cluster.json<{ workers: object; capacity: object }>(

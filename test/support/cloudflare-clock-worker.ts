@@ -1,13 +1,19 @@
-/** Wraps the unmodified Worker, and gives each request and each replica Cloudflare's clock. */
+/**
+ * Wraps the unmodified Worker, and gives each request and each replica Cloudflare's clock.
+ * `GET /slowest-clock` returns the time on the replica that is furthest behind.
+ */
 // biome-ignore assist/source/organizeImports: the Worker must load after the clock has been replaced
-import { Clock } from "./cloudflare-clock.ts";
+import { Clock, realNow } from "./cloudflare-clock.ts";
 import worker, { Replica as Deployed } from "../../src/worker.ts";
 
 const clocks = new WeakMap<DurableObjectState, Clock>();
+/** The clock of each replica's latest instance. */
+const latest = new Map<string, Clock>();
 
 function onClockOf<Result>(context: DurableObjectState, work: () => Result): Result {
   const clock = clocks.get(context) ?? new Clock();
   clocks.set(context, clock);
+  latest.set(context.id.toString(), clock);
   return clock.run(work);
 }
 
@@ -35,5 +41,8 @@ export class Replica extends ConstructedOnClock {
 }
 
 export default {
-  fetch: (...given) => new Clock().run(() => worker.fetch(...given)),
+  fetch: async (...given) =>
+    new URL(given[0].url).pathname === "/slowest-clock"
+      ? Response.json(Math.min(realNow(), ...[...latest.values()].map((clock) => clock.peek())))
+      : new Clock().run(() => worker.fetch(...given)),
 } satisfies typeof worker;

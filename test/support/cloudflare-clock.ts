@@ -61,7 +61,12 @@ export class Clock {
         this.#frozenAt = undefined;
       });
     }
-    return Math.min(this.#frozenAt, this.#timers[0]?.due ?? Number.POSITIVE_INFINITY);
+    return this.peek();
+  }
+
+  /** Reads the clock from outside, without stopping it. */
+  peek(): number {
+    return Math.min(this.#frozenAt ?? realNow(), this.#timers[0]?.due ?? Number.POSITIVE_INFINITY);
   }
 
   add(id: number, run: () => void, ms: number, repeats: boolean): void {
