@@ -49,9 +49,11 @@ test.concurrent("a worker that fails ten tasks in a row is paused with a reason,
   const cluster = await startClusterForTest(context, { variables });
   const prover = new TestProver(cluster, "prover", 10);
   await prover.register();
-  await Promise.all(Array.from({ length: 12 }, () => submitTask(cluster)));
+  await Promise.all(Array.from({ length: 10 }, () => submitTask(cluster)));
   for (const { lease_id } of await prover.take(10)) await prover.fail(lease_id);
   const { paused } = (await prover.view()).body as { paused?: { until: string; reason: string } };
   expect(paused?.reason).toMatch(/this worker's last 10 tasks failed/);
-  expect((await prover.pull()).body.leases).toMatchObject([{ attempt: 1 }]);
+  // The priority puts it ahead of the failed tasks, whose backoff may have ended by now.
+  const other = await submitTask(cluster, { priority: 100 });
+  expect((await prover.pull()).body.leases).toMatchObject([{ task_id: other, attempt: 1 }]);
 });
