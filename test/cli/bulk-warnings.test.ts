@@ -90,7 +90,10 @@ test("retry says why it skips a task, also in a dry run", async () => {
   await client.tasks.cancel(parent);
   await client.tasks.delete(parent);
   const reason = "skipped, because an earlier step of its pipeline was deleted";
-  expect((await cli("retry", "--tag", "stranded", "--dry-run")).errors).toContain(`1 task will be ${reason}`);
+  expect(await cli("retry", "--tag", "stranded", "--dry-run")).toEqual({
+    output: "1 matched, none changed in this dry run.\n",
+    errors: expect.stringContaining(`1 task will be ${reason}`),
+  });
   expect(await cli("retry", "--tag", "stranded")).toEqual({
     output: "1 matched, 0 requeued, 1 skipped.\n",
     errors: expect.stringContaining(`1 task was ${reason}`),
