@@ -77,7 +77,7 @@ const saveRow = (kind: Kind): Row => ({
     const records = join(stage.directory, "first.troika-each");
     const sealing = job.sealing && {
       ...job.sealing,
-      duplicate_secret: readFileSync(join(records, "duplicate-secret"), "utf8"),
+      duplicate_secret: readFileSync(join(records, "duplicate-secret", "key"), "utf8"),
     };
     async function msOf(side: "ours" | "baseline"): Promise<number> {
       const out = join(stage.directory, randomName());

@@ -1,35 +1,40 @@
 /** Keeps the secret by which the cluster recognizes the inputs that a rerun of `submit --each` seals again. */
-import { randomBytes, randomUUID } from "node:crypto";
+import { randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
-import { link, readFile, rename, rm, writeFile } from "node:fs/promises";
+import { mkdtemp, readFile, rename, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { flush } from "../../process/files/flush.ts";
 import { Problem } from "../../process/problem.ts";
+import { ignoreMissing } from "../../process/system-error.ts";
 
 const SECRET = /^[0-9a-f]{64}$/;
+const KEY_FILE = "key";
 
-/** Creates the secret, unless a concurrent run does so first. Replacing that run's secret would orphan its tasks. */
-async function createSecret(path: string): Promise<void> {
-  const own = `${path}.${randomUUID()}`;
+/**
+ * Creates the secret, unless a concurrent run does so first. Replacing that run's secret would orphan its tasks,
+ * so the secret has its own directory, which a rename can't replace once it contains a file.
+ */
+async function createSecret(home: string): Promise<void> {
+  const own = await mkdtemp(`${home}.`);
   try {
-    await writeFile(own, randomBytes(32).toString("hex"), { flag: "wx", mode: 0o600, flush: true });
-    // A link never replaces a file, but some file systems don't support links.
-    await link(own, path).catch(({ code }: NodeJS.ErrnoException) =>
-      code === "EEXIST" ? undefined : rename(own, path),
-    );
+    await writeFile(join(own, KEY_FILE), randomBytes(32).toString("hex"), { mode: 0o600, flush: true });
+    await flush(own);
+    await rename(own, home);
+  } catch (error) {
+    if (!existsSync(home)) throw error;
   } finally {
-    await rm(own, { force: true });
+    await rm(own, { recursive: true, force: true });
   }
 }
 
 /** Reads the secret in `directory`, or creates one that survives a power failure. */
 export async function duplicateSecretIn(directory: string): Promise<string> {
-  const path = join(directory, "duplicate-secret");
-  if (!existsSync(path)) await createSecret(path);
-  const secret = await readFile(path, "utf8");
-  if (!SECRET.test(secret))
+  const home = join(directory, "duplicate-secret");
+  if (!existsSync(home)) await createSecret(home);
+  const secret = await readFile(join(home, KEY_FILE), "utf8").catch(ignoreMissing);
+  if (secret === undefined || !SECRET.test(secret))
     throw new Problem(
-      `${path} is damaged, so the tasks of earlier runs can't be found. Delete it and rerun the command. Inputs without a saved result may then be proved twice.`,
+      `${home} is damaged, so the tasks of earlier runs can't be found. Delete that directory and rerun the command. Inputs without a saved result may then be proved twice.`,
     );
   await flush(directory);
   return secret;

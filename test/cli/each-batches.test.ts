@@ -231,7 +231,7 @@ test("a result that can't be written ends the run while other tasks are open, an
 test("a damaged secret is reported before any input is sealed with another one", async () => {
   const { each, open, out } = await setUp("damaged", inputs(2));
   await each(["--no-wait", "--out", out, ...SEAL]);
-  writeFileSync(`${out}.troika-each/duplicate-secret`, "");
+  writeFileSync(`${out}.troika-each/duplicate-secret/key`, "");
   const { failure } = await each(["--no-wait", "--out", out, ...SEAL]);
   expect([String(failure), await open()]).toEqual([expect.stringMatching(/duplicate-secret is damaged/), 2]);
 });

@@ -94,28 +94,31 @@ test("the secret's name is on disk before any input is sealed with it", async ()
     return flush();
   });
   const secret = await duplicateSecretIn(results.records);
-  expect(flushed).toContain("duplicate-secret");
+  expect(flushed).toEqual(["key", ".gitignore", "duplicate-secret"]);
   expect(await duplicateSecretIn(results.records)).toBe(secret);
 });
 
-test("runs that start together in a new directory get the secret that a rerun finds", async () => {
+test("runs that start together get the secret that a rerun finds, even without hard links", async () => {
   const { results } = await newDirectory();
-  const secrets = await Promise.all(NAMES.map(() => duplicateSecretIn(results.records)));
+  const { writeFile } = promises;
+  const spies = [
+    vi.spyOn(promises, "link").mockRejectedValue(Object.assign(new Error(), { code: "EPERM" })),
+    // All runs find no secret, and all but one write theirs only after that one has returned.
+    vi
+      .spyOn(promises, "writeFile")
+      .mockImplementationOnce(writeFile)
+      .mockImplementation((...given) => Promise.race(runs).then(() => writeFile(...given))),
+  ];
+  syncBuiltinESMExports();
+  onTestFinished(() => {
+    for (const spy of spies) spy.mockRestore();
+    syncBuiltinESMExports();
+  });
+  const runs = NAMES.map(() => Promise.resolve(results.records).then(duplicateSecretIn));
+  const secrets = await Promise.all(runs);
   expect(new Set(secrets)).toEqual(new Set([await duplicateSecretIn(results.records)]));
   expect(readdirSync(results.records).filter((name) => name.includes("secret"))).toEqual([
     "duplicate-secret",
   ]);
-  expect(statSync(join(results.records, "duplicate-secret")).mode & 0o777).toBe(0o600);
-});
-
-test("the secret is kept on a file system without hard links", async () => {
-  const { results } = await newDirectory();
-  const spy = vi.spyOn(promises, "link").mockRejectedValue(Object.assign(new Error(), { code: "EPERM" }));
-  syncBuiltinESMExports();
-  onTestFinished(() => {
-    spy.mockRestore();
-    syncBuiltinESMExports();
-  });
-  expect(await duplicateSecretIn(results.records)).toBe(await duplicateSecretIn(results.records));
-  expect(spy).toHaveBeenCalledOnce();
+  expect(statSync(join(results.records, "duplicate-secret", "key")).mode & 0o777).toBe(0o600);
 });
