@@ -83,5 +83,6 @@ test("under nohup, a pool keeps running after SIGHUP", async () => {
     "both are proved, or the pool is gone",
     () => completed.size === 2 || (pool.exitCode ?? pool.signalCode) !== null,
   );
-  expect([...completed.keys()]).toEqual(["first", "second"]);
+  // The pool delivers a result while it proves the next task, so they can arrive in either order.
+  expect(new Set(completed.keys())).toEqual(new Set(["first", "second"]));
 });
