@@ -239,7 +239,7 @@ describe("POST /api/v1/workers/{id}/heartbeat", () => {
     await submit(2);
     const prover = await worker("w", 2);
     const [kept = "", omitted = ""] = idsOf(await prover.take(2));
-    const before = await logTime(cluster);
+    const before = await slowestClock(cluster);
     const { body } = await prover.heartbeat([kept, "never.granted.1"]);
     expect(body.leases).toEqual([
       { lease_id: kept, directive: "continue", expires_at: expect.any(String) },

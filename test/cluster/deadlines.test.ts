@@ -53,7 +53,7 @@ test.concurrent("a worker that fails ten tasks in a row is paused with a reason,
   for (const { lease_id } of await prover.take(10)) await prover.fail(lease_id);
   const { paused } = (await prover.view()).body as { paused?: { until: string; reason: string } };
   expect(paused?.reason).toMatch(/this worker's last 10 tasks failed/);
-  // The priority puts it ahead of the failed tasks, whose backoff may have ended by now.
+  // The priority puts this task ahead of the failed ones, whose backoff may have ended by now.
   const other = await submitTask(cluster, { priority: 100 });
   expect((await prover.pull()).body.leases).toMatchObject([{ task_id: other, attempt: 1 }]);
 });

@@ -8,7 +8,7 @@ import type { TestContext } from "vitest";
 import type { Bucket } from "../../src/files/r2.ts";
 import type { ReplicaStub } from "../../src/protocol/rpc.ts";
 import { type RuntimeOptions, startRuntime } from "../../testing/runtime.ts";
-import { bundleWorker } from "../support/bundle.ts";
+import { bundleWorker, CLOUDFLARE_CLOCK_WORKER } from "../support/bundle.ts";
 import { eventually } from "../support/eventually.ts";
 import { PATIENT_TIMING } from "../support/timing.ts";
 
@@ -39,6 +39,7 @@ export interface Cluster {
   readonly names: readonly string[];
   /** Every line that the Worker logged, oldest first. */
   readonly logs: string[];
+  readonly hasCloudflareClock: boolean;
   fetch(path: string, init?: RequestInit): Promise<Response>;
   /** Sends a request and parses the response as JSON. */
   json<Body = Record<string, unknown>>(path: string, init?: RequestInit): Promise<Reply<Body>>;
@@ -95,6 +96,8 @@ export async function startCluster(options: ClusterOptions = {}, entry?: URL): P
     directory,
     names,
     logs,
+    hasCloudflareClock:
+      process.env.CLOCK === "cloudflare" || Boolean(PRODUCTION) || entry === CLOUDFLARE_CLOCK_WORKER,
     fetch: (path, init) => fetch(new URL(path, runtime.url), init),
     json: async (path, init) => reply(await cluster.fetch(path, init)),
     post: (path, body, headers = {}) =>
@@ -172,7 +175,7 @@ export function healthyResponse<Body = Record<string, unknown>>(
  * replica can be a second behind the real time, and a wait that it starts then ends that much earlier.
  */
 export async function slowestClock(cluster: Cluster): Promise<number> {
-  if (process.env.CLOCK !== "cloudflare") return Date.now();
+  if (!cluster.hasCloudflareClock) return Date.now();
   const { status, body } = await cluster.json<number>("/slowest-clock");
   if (status !== 200) throw new Error(`reading the replicas' clocks: ${status}`);
   return body;
