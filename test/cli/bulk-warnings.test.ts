@@ -1,10 +1,11 @@
 /** Tests that `cancel` and `delete` report the matching tasks that they leave behind, and then fail. */
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { findLeftovers } from "../../cli/tasks/leftovers.ts";
 import { type Client, createClient } from "../../src/client/index.ts";
-import { type Cluster, ready, startCluster } from "../cluster/harness.ts";
+import { type Cluster, ready, startCluster, startClusterForTest } from "../cluster/harness.ts";
 import { LONG_LEASES } from "../cluster/provers.ts";
 import { registerAndPull } from "../files/support.ts";
+import { tokenEntryOf } from "../support/tokens.ts";
 import { outcomeOf, troika } from "./in-process.ts";
 
 let cluster: Cluster;
@@ -98,6 +99,17 @@ test("retry says why it skips a task, also in a dry run", async () => {
     output: "1 matched, 0 requeued, 1 skipped.\n",
     errors: expect.stringContaining(`1 task was ${reason}`),
   });
+});
+
+test("a dry run counts the matching tasks of other tokens", async (context) => {
+  const TROIKA_TOKENS = JSON.stringify([tokenEntryOf("ann", "submitter"), tokenEntryOf("bob", "submitter")]);
+  const { url } = await startClusterForTest(context, { variables: { TROIKA_TOKENS, REPLICAS: "1" } });
+  for (const [nth, token] of ["ann", "bob", "bob"].entries())
+    await createClient({ url, token }).tasks.submit("merkle", { leaves: [`a${nth}`, "bb"], leaf_index: 0 });
+  vi.stubEnv("TROIKA_TOKEN", "ann");
+  context.onTestFinished(() => void vi.unstubAllEnvs());
+  const { output } = await troika("cancel", "--circuit", "merkle", "--dry-run", "--url", url);
+  expect(output).toBe("1 matched, none changed in this dry run, 2 owned by other tokens.\n");
 });
 
 test("canceling a whole pipeline succeeds, because canceled tasks aren't leftovers", async () => {
