@@ -5,14 +5,13 @@ import { mkdtemp, readFile, rename, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { flush } from "../../process/files/flush.ts";
 import { Problem } from "../../process/problem.ts";
-import { ignoreMissing } from "../../process/system-error.ts";
 
 const SECRET = /^[0-9a-f]{64}$/;
 const KEY_FILE = "key";
 
 /**
  * Creates the secret, unless a concurrent run does so first. Replacing that run's secret would orphan its tasks,
- * so the secret has its own directory, which a rename can't replace once it contains a file.
+ * so the secret has its own directory. A rename never replaces a non-empty directory.
  */
 async function createSecret(home: string): Promise<void> {
   const own = await mkdtemp(`${home}.`);
@@ -31,10 +30,12 @@ async function createSecret(home: string): Promise<void> {
 export async function duplicateSecretIn(directory: string): Promise<string> {
   const home = join(directory, "duplicate-secret");
   if (!existsSync(home)) await createSecret(home);
-  const secret = await readFile(join(home, KEY_FILE), "utf8").catch(ignoreMissing);
-  if (secret === undefined || !SECRET.test(secret))
+  const secret = await readFile(join(home, KEY_FILE), "utf8").catch((error: NodeJS.ErrnoException) =>
+    error.code === "ENOENT" || error.code === "ENOTDIR" ? "" : Promise.reject(error),
+  );
+  if (!SECRET.test(secret))
     throw new Problem(
-      `${home} is damaged, so the tasks of earlier runs can't be found. Delete that directory and rerun the command. Inputs without a saved result may then be proved twice.`,
+      `${home} is damaged, so the tasks of earlier runs can't be found. Delete it and rerun the command. Inputs without a saved result may then be proved twice.`,
     );
   await flush(directory);
   return secret;

@@ -234,4 +234,7 @@ test("a damaged secret is reported before any input is sealed with another one",
   writeFileSync(`${out}.troika-each/duplicate-secret/key`, "");
   const { failure } = await each(["--no-wait", "--out", out, ...SEAL]);
   expect([String(failure), await open()]).toEqual([expect.stringMatching(/duplicate-secret is damaged/), 2]);
+  rmSync(`${out}.troika-each/duplicate-secret`, { recursive: true });
+  writeFileSync(`${out}.troika-each/duplicate-secret`, "");
+  expect(String((await each(["--no-wait", "--out", out, ...SEAL])).failure)).toMatch(/secret is damaged/);
 });
