@@ -5,6 +5,7 @@
 import type { z } from "zod";
 import type { CanonicalInput } from "../inputs/canonical.ts";
 import type { Verdict } from "../verification/malformed.ts";
+import type { Narrowing } from "../verification/narrowing.ts";
 import type { Steps } from "../verification/steps.ts";
 
 export interface Statement {
@@ -45,8 +46,8 @@ export interface Circuit<Input extends CanonicalInput = CanonicalInput> {
   readonly description: string;
   /** SHA-256 of the verifying key's canonical JSON, 64 hex digits. Workers send it when they register. */
   readonly vk_hash: string;
-  /** Added to the content hash of tasks, so that a proof that the circuit would now reject is never `cached`. */
-  readonly content_salt?: string | undefined;
+  /** Set if the circuit's key has been replaced. */
+  readonly narrowing?: Narrowing | undefined;
   /** The verifying key, in snarkjs format. */
   readonly verifying_key: unknown;
   /** How the keys were generated. With "dev-single-party", the person who generated them can forge proofs. */

@@ -9,6 +9,7 @@ import { groth16 } from "../systems/groth16/protocol.ts";
 import { difference } from "../verification/expected.ts";
 import type { Verdict } from "../verification/malformed.ts";
 import { rejectionOf } from "../verification/malformed.ts";
+import type { StoredProof } from "../verification/narrowing.ts";
 import { runToCompletion, type Steps } from "../verification/steps.ts";
 import type { Circuit, Contradiction, Signal, Statement, WitnessInput } from "./circuit.ts";
 
@@ -52,13 +53,16 @@ export function groth16Circuit<Input extends CanonicalInput>(own: Groth16Circuit
     const error = difference(publicInputs, expected);
     return error === undefined ? yield* verifyProof(proof, expected) : rejectionOf(error);
   }
+  function* accepts({ proof, public_inputs }: StoredProof): Steps<boolean> {
+    return (yield* verifyProof(proof, public_inputs.map(String))).valid;
+  }
   if (signals.length !== verifying_key.nPublic) {
     throw new Error(`${name} describes ${signals.length} signals, its key has ${verifying_key.nPublic}`);
   }
   return {
     ...own,
     vk_hash: vkHash,
-    content_salt: ORIGINAL_KEYS.has(vkHash) ? undefined : vkHash,
+    narrowing: ORIGINAL_KEYS.has(vkHash) ? undefined : { salt: vkHash, accepts },
     *contradiction(given) {
       return own.contradiction === undefined ? undefined : yield* own.contradiction(given);
     },

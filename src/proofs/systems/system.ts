@@ -6,6 +6,7 @@
 
 import type { z } from "zod";
 import type { CanonicalInput } from "../inputs/canonical.ts";
+import type { Narrowing } from "../verification/narrowing.ts";
 import type { Steps } from "../verification/steps.ts";
 
 export interface ProofSystem<Schema extends z.ZodType = z.ZodType, Definition = z.output<Schema>> {
@@ -37,11 +38,8 @@ export interface ProofSystem<Schema extends z.ZodType = z.ZodType, Definition = 
    * it appears in listings, without its key.
    */
   advisories?(stored: Readonly<Record<string, unknown>>): readonly string[];
-  /**
-   * Returns text to add to its tasks' content hashes if the circuit once accepted proofs that it now rejects.
-   * Tasks from that time then no longer count as duplicates.
-   */
-  contentSalt?(definition: Definition): string | undefined;
+  /** Returns a value if earlier releases accepted proofs for this definition that this release rejects. */
+  narrowing?(definition: Definition): Narrowing | undefined;
   /**
    * Returns the parts of a definition that can never change after registration. We store hashes of the
    * result, so it must stay the same across releases for any definition that was ever valid.

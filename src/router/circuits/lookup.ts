@@ -44,14 +44,7 @@ export type ProofVerdict = Checked<Partial<Accepted>>;
 export interface TaskCircuit
   extends Pick<
     Circuit,
-    | "name"
-    | "circuit_type"
-    | "vk_hash"
-    | "content_salt"
-    | "verifying_key"
-    | "input"
-    | "quick"
-    | "contradiction"
+    "name" | "circuit_type" | "vk_hash" | "narrowing" | "verifying_key" | "input" | "quick" | "contradiction"
   > {
   readonly registered?: true;
   /** The capability that a worker must advertise to receive this circuit's tasks. */
@@ -229,7 +222,7 @@ function registeredCircuit({ name, vk_hash, definition: stored = {} }: CircuitVi
     registered: true,
     capability: system.capability(definition),
     witness_only: isWitnessOnly(definition),
-    content_salt: system.contentSalt?.(definition),
+    narrowing: system.narrowing?.(definition),
     signal_count: system.signalCount(definition),
     key_bytes: JSON.stringify(stored.verifying_key ?? null).length,
     circuit_type: definition.system,

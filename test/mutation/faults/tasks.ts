@@ -250,4 +250,37 @@ export const tasks: readonly Mutation[] = [
       "concurrent completions all succeed, but their responses include new tasks only as memory allows",
     ),
   },
+  {
+    id: "second-rejected-proof-cached",
+    fault: "a resend gets the rejected proof of a task that replaced another",
+    file: "src/router/submissions/rejected-duplicates.ts",
+    before: "further.value.get(next) ?? next",
+    after: "next",
+    killer: test(
+      "test/cluster/rejected-duplicates.test.ts",
+      "a resend is proved again until the task has a proof that the circuit accepts",
+    ),
+  },
+  {
+    id: "own-proofs-unchecked",
+    fault: "a token's own task is cached with a proof that the circuit rejects",
+    file: "src/state-machine/queries/cached-proofs.ts",
+    before: "hash }, by)",
+    after: "hash }, undefined)",
+    killer: test(
+      "test/cluster/rejected-duplicates.test.ts",
+      "a resend is proved again until the task has a proof that the circuit accepts",
+    ),
+  },
+  {
+    id: "batch-proofs-unchecked",
+    fault: "a batch item is cached with a proof that the circuit rejects",
+    file: "src/router/routes/submissions.ts",
+    before: "items: checked.value,",
+    after: "items,",
+    killer: test(
+      "test/cluster/rejected-duplicates.test.ts",
+      "a batch resubmits only the rejected task, and its replay gets the same response",
+    ),
+  },
 ];

@@ -6,6 +6,7 @@ import type { CanonicalInput } from "../../inputs/canonical.ts";
 import { InvalidField } from "../../inputs/invalid-field.ts";
 import { difference } from "../../verification/expected.ts";
 import { Malformed } from "../../verification/malformed.ts";
+import type { Narrowing } from "../../verification/narrowing.ts";
 import { inOneStep, type Steps } from "../../verification/steps.ts";
 import { INPUT_BYTES_MAX, inputFile, inputObject } from "../fields.ts";
 import type {
@@ -17,7 +18,7 @@ import type {
   TaskRequest,
 } from "../system.ts";
 import { conditionOf, expectedPublicValues } from "./public-values.ts";
-import { type Advisory, defaultVersions, type WrapVersion } from "./wrap.ts";
+import type { Advisory, WrapVersion } from "./wrap.ts";
 
 /** A 32-byte program or image ID, written as "0x" followed by 64 hex digits. */
 export const programId = z
@@ -41,6 +42,8 @@ interface Zkvm<Schema extends z.ZodType<Program>> {
   readonly title: string;
   readonly definition: Schema;
   readonly versions: readonly WrapVersion[];
+  /** Set if a version has been removed from the defaults, which affects the circuits without `versions`. */
+  readonly narrowed_defaults?: Narrowing;
   /** Extracts the proof from a prover command's output. */
   readonly output: z.ZodType<Record<string, unknown>>;
   /** Returns the fields that identify the program and its proof format. */
@@ -73,12 +76,7 @@ export function programSystem<Schema extends z.ZodType<Program>>(zkvm: Zkvm<Sche
       }),
     advisories: ({ versions }) =>
       Array.isArray(versions) ? advisoriesOf(versions).map(({ warning }) => warning) : [],
-    // Earlier releases accepted the versions with an advisory by default, so a circuit without `versions` may
-    // have stored proofs that it would now reject.
-    contentSalt: ({ versions }) =>
-      versions === undefined && zkvm.versions.some(({ advisory }) => advisory !== undefined)
-        ? defaultVersions(zkvm.versions).join()
-        : undefined,
+    narrowing: ({ versions }) => (versions === undefined ? zkvm.narrowed_defaults : undefined),
     identity: (definition) => ({
       key: {
         system: definition.system,

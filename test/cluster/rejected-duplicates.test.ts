@@ -1,0 +1,125 @@
+/**
+ * Tests that a resend is never `cached` with a proof that the circuit rejects, even if a host with an older
+ * release or key has accepted that proof since the task was submitted.
+ */
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { type Client, createClient } from "../../src/client/index.ts";
+import { commandOf } from "../../src/state-machine/apply-command.ts";
+import { risc0Fixture } from "../proofs/registered/fixtures.ts";
+import { trapdoor } from "../proofs/trapdoor.ts";
+import { tokenEntryOf } from "../support/tokens.ts";
+import { type Cluster, ready, startCluster } from "./harness.ts";
+
+const TOKEN = "owner";
+const [NEW_KEY, OLD_KEY] = [trapdoor(4), trapdoor(4, 2)];
+
+let cluster: Cluster;
+let client: Client;
+let inputs = 0;
+
+const CIRCUITS = {
+  guest: {
+    input: (nonce: number) => ({ nonce }),
+    accepted: () => {
+      const { seal, journal } = risc0Fixture("3.1");
+      return { proof: { seal, journal } };
+    },
+    rejected: () => ({ seal: risc0Fixture("3.0").seal }),
+  },
+  range: {
+    input: (salt: number) => ({ value: "42", salt: String(10n ** 60n + BigInt(salt)), lo: "18", hi: "100" }),
+    accepted: (signals: string[]) => ({ proof: NEW_KEY.prove(signals), public_inputs: signals }),
+    rejected: (signals: string[]) => OLD_KEY.prove(signals),
+  },
+};
+type Name = keyof typeof CIRCUITS;
+
+const newInput = (circuit: Name) => CIRCUITS[circuit].input(++inputs);
+
+/** Completes the circuit's only open task. A rejected proof goes straight to the leader, as an old router's does. */
+async function complete(circuit: Name, verdict: "accepted" | "rejected"): Promise<void> {
+  const workerId = crypto.randomUUID();
+  const circuits = [{ name: circuit, vk_hash: (await client.circuits.get(circuit)).vk_hash }];
+  const worker = { worker_id: workerId, boot_id: "boot", max_concurrent_tasks: 1, capabilities: ["files"] };
+  await client.workers.register({ ...worker, circuits });
+  const [lease] = await client.workers.pull(workerId, { boot_id: "boot", wait: 10 });
+  const { lease_id, task_id } = lease ?? expect.unreachable("there is no open task");
+  const signals = lease?.public_inputs?.map(String) ?? [];
+  if (verdict === "accepted")
+    await client.workers.complete(lease_id, { worker_id: workerId, ...CIRCUITS[circuit].accepted(signals) });
+  else {
+    const proof = CIRCUITS[circuit].rejected(signals);
+    const body = {
+      type: "complete-lease",
+      lease_id,
+      worker_id: workerId,
+      proof,
+      proof_digest: "digest",
+    } as const;
+    const command = commandOf(body, crypto.randomUUID());
+    await cluster.call("coordinator-1", "/propose", { command, expires_in_ms: 5_000 });
+  }
+  expect((await client.tasks.get(task_id)).status).toBe("completed");
+}
+
+beforeAll(async () => {
+  const entry = new URL("../support/replaced-keys-worker.ts", import.meta.url);
+  const TROIKA_TOKENS = JSON.stringify([tokenEntryOf(TOKEN, "operator")]);
+  cluster = await startCluster({ variables: { REPLICAS: "1", TROIKA_TOKENS } }, entry);
+  await ready(cluster);
+  client = createClient({ url: cluster.url, token: TOKEN, onWarning: () => {} });
+  await client.circuits.put("guest", { system: "risc0", image_id: risc0Fixture("3.1").image_id });
+});
+afterAll(() => cluster.stop());
+
+describe.for(["guest", "range"] as const)("%s", (circuit) => {
+  test("a resend is proved again until the task has a proof that the circuit accepts", async () => {
+    const input = newInput(circuit);
+    const ids = new Set<string>();
+    for (const verdict of ["rejected", "rejected", "accepted"] as const) {
+      const { task_id, status } = await client.tasks.submit(circuit, { input });
+      expect(status).toBe("pending");
+      ids.add(task_id);
+      expect(await client.tasks.submit(circuit, { input })).toMatchObject({ task_id, status: "cached" });
+      await complete(circuit, verdict);
+    }
+    expect(ids.size).toBe(3);
+    const last = [...ids].at(-1);
+    expect(await client.tasks.submit(circuit, { input })).toMatchObject({ task_id: last, status: "cached" });
+  });
+
+  test("a batch resubmits only the rejected task, and its replay gets the same response", async () => {
+    const [good, bad] = [newInput(circuit), newInput(circuit)];
+    const proved = await client.tasks.submit(circuit, { input: good });
+    await complete(circuit, "accepted");
+    await client.tasks.submit(circuit, { input: bad });
+    await complete(circuit, "rejected");
+    const items = [good, bad, bad].map((input) => ({ circuit, input }));
+    const headers = { authorization: `Bearer ${TOKEN}`, "idempotency-key": crypto.randomUUID() };
+    const send = async () => (await cluster.post("/api/v1/tasks/batch", { items }, headers)).body.items;
+    const first = (await send()) as { task_id: string }[];
+    expect(first).toMatchObject([
+      { status: "cached", task_id: proved.task_id },
+      { status: "pending" },
+      { status: "cached", task_id: first[1]?.task_id },
+    ]);
+    expect(await send()).toEqual(first);
+    await complete(circuit, "accepted");
+  });
+});
+
+test("the new task keeps the file that the resend uploaded", async () => {
+  const input = newInput("guest");
+  const submit = async () => {
+    const file = await client.files.upload(new TextEncoder().encode("a private input"));
+    return { file, ...(await client.tasks.submit("guest", { input, files: { data: file } })) };
+  };
+  await submit();
+  await complete("guest", "rejected");
+  const { file, status } = await submit();
+  expect(status).toBe("pending");
+  const headers = { authorization: `Bearer ${TOKEN}` };
+  const download = await cluster.fetch(`/api/v1/files/${file.file_id}`, { headers });
+  expect(await download.text()).toBe("a private input");
+  await complete("guest", "accepted");
+});
