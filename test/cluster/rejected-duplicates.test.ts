@@ -8,8 +8,9 @@ import { commandOf } from "../../src/state-machine/apply-command.ts";
 import { risc0Fixture } from "../proofs/registered/fixtures.ts";
 import { trapdoor } from "../proofs/trapdoor.ts";
 import { tokenEntryOf } from "../support/tokens.ts";
-import { type Cluster, ready, startCluster } from "./harness.ts";
+import { type Cluster, followersOf, ready, startCluster, startClusterForTest } from "./harness.ts";
 
+const ENTRY = new URL("../support/replaced-keys-worker.ts", import.meta.url);
 const TOKEN = "owner";
 const [NEW_KEY, OLD_KEY] = [trapdoor(4), trapdoor(4, 2)];
 
@@ -63,9 +64,8 @@ async function complete(circuit: Name, verdict: "accepted" | "rejected"): Promis
 }
 
 beforeAll(async () => {
-  const entry = new URL("../support/replaced-keys-worker.ts", import.meta.url);
   const TROIKA_TOKENS = JSON.stringify([tokenEntryOf(TOKEN, "operator")]);
-  cluster = await startCluster({ variables: { REPLICAS: "1", TROIKA_TOKENS } }, entry);
+  cluster = await startCluster({ variables: { REPLICAS: "1", TROIKA_TOKENS } }, ENTRY);
   await ready(cluster);
   client = createClient({ url: cluster.url, token: TOKEN, onWarning: () => {} });
   await client.circuits.put("guest", { system: "risc0", image_id: risc0Fixture("3.1").image_id });
@@ -122,4 +122,34 @@ test("the new task keeps the file that the resend uploaded", async () => {
   const download = await cluster.fetch(`/api/v1/files/${file.file_id}`, { headers });
   expect(await download.text()).toBe("a private input");
   await complete("guest", "accepted");
+});
+
+test("a batch finds the rejected proofs among many accepted ones", async () => {
+  const items = Array.from({ length: 35 }, () => ({ circuit: "range", input: newInput("range") }));
+  const isRejected = (index: number) => index === 3 || index === 33;
+  for (const [index, { input }] of items.entries()) {
+    await client.tasks.submit("range", { input });
+    await complete("range", isRejected(index) ? "rejected" : "accepted");
+  }
+  const { body } = await cluster.post("/api/v1/tasks/batch", { items }, { authorization: `Bearer ${TOKEN}` });
+  expect(body.items).toMatchObject(
+    items.map((_, index) => ({ status: isRejected(index) ? "pending" : "cached" })),
+  );
+  await complete("range", "accepted");
+  await complete("range", "accepted");
+});
+
+test("a partitioned follower's URL still forwards submissions to the leader", async (context) => {
+  const three = await startClusterForTest(context, {}, ENTRY);
+  const [follower = ""] = await followersOf(three);
+  await three.fault(follower, "isolate");
+  const url = `/replicas/${follower}/api/v1/tasks`;
+  const input = newInput("range");
+  expect((await three.post(`${url}/range`, { input })).status).toBe(202);
+  const batch = await three.post(
+    `${url}/batch`,
+    { items: [{ circuit: "range", input }] },
+    { "idempotency-key": "k" },
+  );
+  expect(batch.body.items).toMatchObject([{ status: "cached" }]);
 });

@@ -20,10 +20,7 @@ export async function verify(
   const steps = circuit.verify(proof, check.given, check.expected);
   // Run the first step, which only parses the proof, before queueing. That lets another request's batch
   // verify it while we wait.
-  const first = steps.next();
-  const computed: Computed<ProofVerdict> = first.done
-    ? { type: "result", value: first.value }
-    : await limiter.run(steps, cluster.deadline, first.value);
+  const computed = await limiter.runOrQueue(steps, cluster.deadline);
   if (computed.type === "result") countVerification(circuit.name, computed.value.valid, Date.now() - began);
   return computed;
 }

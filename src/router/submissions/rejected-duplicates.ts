@@ -1,6 +1,6 @@
 /**
  * Keeps a submission from being merged into a task whose proof the circuit now rejects. A completed task is
- * final, so the submission gets another content hash instead. That has to happen before it is proposed, because
+ * final, so the submission receives another content hash instead. That has to happen before it is proposed, because
  * a merge ends its holds, and is stored under its idempotency key.
  */
 import type { Result } from "../../api/problem.ts";
@@ -11,11 +11,13 @@ import type { CachedProof } from "../../state-machine/views.ts";
 import type { TaskCircuit } from "../circuits/lookup.ts";
 import { FORWARD_MS } from "../cluster-client/cluster-client.ts";
 import type { RequestContext } from "../route.ts";
-import { tooBusy } from "../util/concurrency-limiter.ts";
+import { cacheChecks, tooBusy } from "../util/concurrency-limiter.ts";
 import { sha256Hex } from "../util/digest.ts";
-import { runOrQueue } from "./new-task.ts";
 
-/** The circuits of submissions that need the check, by content hash. */
+/** About as many proofs as one Groth16 batch holds. Other requests can take the limiter's slot after each group. */
+const GROUP_SIZE = 29;
+
+/** The content hashes that need the check, each with its circuit's narrowing. */
 type Unchecked = ReadonlyMap<string, Narrowing>;
 
 /** Returns the submissions, in the same order, with content hashes that lead to no rejected proof. */
@@ -43,8 +45,8 @@ export async function avoidRejectedDuplicates<Submission extends Pick<SubmitTask
 }
 
 /**
- * Maps each hash that leads to a rejected proof to a usable one. It is derived from the first, so that the next
- * resend finds the new task, and it is checked in turn.
+ * Maps each hash that leads to a rejected proof to a usable one. That is derived from the original hash, so that
+ * the next resend finds the new task, and it is checked in turn.
  */
 async function replacementsFor(
   context: RequestContext,
@@ -55,25 +57,27 @@ async function replacementsFor(
   if (unchecked.size === 0) return { ok: true, value: replacements };
   const { cluster } = context;
   cluster.extend(Math.max(0, Math.min(deadline, Date.now() + FORWARD_MS) - cluster.deadline));
-  const read = await cluster.read(
-    { type: "cached-proofs", content_hashes: [...unchecked.keys()] },
-    "linearizable",
-  );
+  const read = await cluster.readForWrite({ type: "cached-proofs", content_hashes: [...unchecked.keys()] });
   if (!read.ok) return read;
   const { result } = read.value;
   if (result === undefined) {
-    // A replica that can't show us the proofs can't vouch for them, so match none of its tasks.
+    // Replicas up to 0.15.0 don't support this query, so use hashes that match no task.
     const nonce = crypto.randomUUID();
     for (const hash of unchecked.keys()) replacements.set(hash, await sha256Hex(`${nonce}\n${hash}`));
     return { ok: true, value: replacements };
   }
-  const rejected = await runOrQueue(rejectedAmong(result, unchecked), deadline);
-  if (rejected.type === "too-busy") return { ok: false, problem: tooBusy("proof verifications") };
   const derived = new Map<string, Narrowing>();
-  for (const [hash, narrowing] of rejected.value) {
-    const next = await sha256Hex(`instead of ${hash}`);
-    replacements.set(hash, next);
-    derived.set(next, narrowing);
+  for (let at = 0; at < result.length; at += GROUP_SIZE) {
+    const rejected = await cacheChecks.runOrQueue(
+      rejectedAmong(result.slice(at, at + GROUP_SIZE), unchecked),
+      deadline,
+    );
+    if (rejected.type === "too-busy") return { ok: false, problem: tooBusy("proof verifications") };
+    for (const [hash, narrowing] of rejected.value) {
+      const next = await sha256Hex(`instead of ${hash}`);
+      replacements.set(hash, next);
+      derived.set(next, narrowing);
+    }
   }
   const further = await replacementsFor(context, derived, deadline);
   if (!further.ok) return further;
@@ -81,12 +85,16 @@ async function replacementsFor(
   return { ok: true, value: replacements };
 }
 
+/** Starts every check before it finishes any, so that Groth16 proofs are verified as a batch. */
 function* rejectedAmong(proofs: readonly CachedProof[], unchecked: Unchecked): Steps<Unchecked> {
+  const checks = proofs.map((stored) => {
+    const narrowing = unchecked.get(stored.content_hash) as Narrowing;
+    const steps = narrowing.accepts(stored);
+    return { hash: stored.content_hash, narrowing, steps, first: steps.next() };
+  });
+  if (checks.some(({ first }) => !first.done)) yield;
   const rejected = new Map<string, Narrowing>();
-  for (const stored of proofs) {
-    const narrowing = unchecked.get(stored.content_hash);
-    if (narrowing !== undefined && !(yield* narrowing.accepts(stored)))
-      rejected.set(stored.content_hash, narrowing);
-  }
+  for (const { hash, narrowing, steps, first } of checks)
+    if (!(first.done ? first.value : yield* steps)) rejected.set(hash, narrowing);
   return rejected;
 }

@@ -65,6 +65,12 @@ export class ConcurrencyLimiter {
     }
   }
 
+  /** Runs the first step immediately, and waits for a slot only if there are more. */
+  async runOrQueue<Result>(steps: Steps<Result>, deadline: number): Promise<Computed<Result>> {
+    const first = steps.next();
+    return first.done ? { type: "result", value: first.value } : this.run(steps, deadline, first.value);
+  }
+
   /**
    * Wakes the waiters that can proceed. All proofs in a verified batch resume together, so that they share
    * one log write.
@@ -122,3 +128,5 @@ export const statements = new ConcurrencyLimiter(2);
 export const verifications = new ConcurrencyLimiter(2);
 /** Limits concurrent verifications for `POST /api/v1/proofs/verify`. */
 export const proofChecks = new ConcurrencyLimiter(1);
+/** Limits the verification of stored proofs that a submission would receive as `cached`. */
+export const cacheChecks = new ConcurrencyLimiter(2);
