@@ -152,4 +152,14 @@ test("a partitioned follower's URL still forwards submissions to the leader", as
     { "idempotency-key": "k" },
   );
   expect(batch.body.items).toMatchObject([{ status: "cached" }]);
+  // The follower has never heard of these circuits.
+  const definition = { system: "risc0", image_id: risc0Fixture("3.1").image_id } as const;
+  for (const name of ["one", "two"])
+    await createClient({ url: three.url, onWarning: () => {} }).circuits.put(name, definition);
+  expect((await three.post(`${url}/one`, { input: {} })).status).toBe(202);
+  const items = ["two", "misspelled"].map((circuit) => ({ circuit, input: {} }));
+  expect((await three.post(`${url}/batch`, { items })).body.items).toMatchObject([
+    { status: "pending" },
+    { problem: { code: "circuit-unknown" } },
+  ]);
 });

@@ -133,10 +133,7 @@ export async function circuitsNamed(
   const read =
     asked.length === 0
       ? undefined
-      : await context.cluster.read(
-          { type: "circuit-keys", names: asked, capabilities: "all" },
-          "linearizable",
-        );
+      : await context.cluster.readForWrite({ type: "circuit-keys", names: asked, capabilities: "all" });
   const found = new Map<string, Result<TaskCircuit>>();
   let bytes = 0;
   for (const name of names) {
@@ -158,8 +155,9 @@ export async function circuitsNamed(
  */
 async function readCircuit(cluster: Cluster, name: string): Promise<Result<TaskCircuit>> {
   if (!identifier.safeParse(name).success) return unknown(name);
-  for (const consistency of ["stale", "linearizable"] as const) {
-    const read = await cluster.read({ type: "circuit", name }, consistency);
+  const query = { type: "circuit", name } as const;
+  for (const isStale of [true, false]) {
+    const read = await (isStale ? cluster.read(query, "stale") : cluster.readForWrite(query));
     if (!read.ok) return read;
     const { result: circuit } = read.value;
     if (circuit?.definition !== undefined) {
