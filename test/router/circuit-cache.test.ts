@@ -34,7 +34,7 @@ test("a batch limits the total size of its verifying keys, and rejects the items
   });
   const configuration = parseConfiguration({});
   const [memory, other] = [bodyMemory(configuration, false), bodyMemory(configuration, false)];
-  const context = { configuration, cluster: { read }, memory } as unknown as Parameters<
+  const context = { configuration, cluster: { read, readForWrite: read }, memory } as unknown as Parameters<
     typeof circuitsNamed
   >[0];
   const found = await circuitsNamed(context, new Set(names));
