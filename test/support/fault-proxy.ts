@@ -34,12 +34,17 @@ export interface FaultProxy {
   close(): void;
 }
 
-/** Fails this share of the requests, with the passing faults. The sequence is the same in every run. */
-export function randomFaults(share: number): () => Fault | undefined {
+/**
+ * Fails this share of the requests, with the passing faults. Each key has its own seeded sequence, so that the
+ * faults don't depend on how concurrent requests interleave.
+ */
+export function randomFaults(share: number): (request: StoreRequest) => Fault | undefined {
   const faults = ["slow-down", "reset", "cut"] as const;
-  let count = 0;
-  return () => {
-    const drawn = hash("sha256", `${count++}`, "buffer").readUInt32BE() / 2 ** 32;
+  const sequences = new Map<string, { readonly seed: number; count: number }>();
+  return ({ key }) => {
+    const sequence = sequences.get(key) ?? { seed: sequences.size, count: 0 };
+    sequences.set(key, sequence);
+    const drawn = hash("sha256", `${sequence.seed} ${sequence.count++}`, "buffer").readUInt32BE() / 2 ** 32;
     return faults[Math.floor((drawn / share) * faults.length)];
   };
 }
