@@ -12,7 +12,7 @@ import { json } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { createClient } from "../../src/client/index.ts";
-import { sweep } from "../../src/replica/leader/file-sweep.ts";
+import { FileSweeper } from "../../src/replica/leader/file-sweep.ts";
 import { soleMember } from "../../src/replica/membership/unshared-files.ts";
 import { SETTLED_AFTER_MS } from "../../src/state-machine/apply/files.ts";
 import type { FileRecord } from "../../src/state-machine/file-records.ts";
@@ -223,7 +223,7 @@ test("a leader without a file store drops a deleted file's record only if its ob
   const deleted = (fileId: string, due: number) =>
     ({ file_id: fileId, state: "deleted", closed_at: 5, due }) as FileRecord;
   const due = [deleted("swept", 5 + SETTLED_AFTER_MS), deleted("unswept", 5)];
-  expect(await sweep(undefined, due, 2 * SETTLED_AFTER_MS)).toMatchObject({
+  expect(await new FileSweeper().sweep(undefined, due, 2 * SETTLED_AFTER_MS)).toMatchObject({
     files: [{ emptied: true }, { emptied: false, failed: true }],
   });
 });

@@ -8,13 +8,15 @@ import { piecesOf, putPart } from "../../src/files/parts.ts";
 import { type Bucket, r2Store } from "../../src/files/r2.ts";
 import { s3Store } from "../../src/files/s3.ts";
 import type { FileStore } from "../../src/files/store.ts";
-import { sweep } from "../../src/replica/leader/file-sweep.ts";
+import { FileSweeper } from "../../src/replica/leader/file-sweep.ts";
 import { type FileRecord, PARTS_MAX } from "../../src/state-machine/file-records.ts";
 
 type Outcome = "works" | "stalls" | "resets" | "rejects";
 type Script = (request: string) => Outcome;
 
 const EMPTY_LISTING = "<ListBucketResult><IsTruncated>false</IsTruncated></ListBucketResult>";
+
+const deletedFile = (id: string) => ({ file_id: id, state: "deleted" }) as FileRecord;
 
 const s3With = (fetch: (url: string) => Promise<Response>): FileStore =>
   s3Store({
@@ -97,17 +99,32 @@ describe.for(Object.entries(STORES))("the %s store", ([, storeWith]) => {
     for (const _ of [1, 2]) expect(await settled(store.list("files/"))).toEqual([]);
   });
 
-  test("lets a sweep report a file that stalls, and move on to the others", async () => {
-    const store = storeWith((request) => (request.includes("stuck") ? "stalls" : "works"));
-    const due = ["first", "stuck", "last"].map((id) => ({ file_id: id, state: "deleted" }) as FileRecord);
-    expect(await settled(sweep(store, due, 0))).toMatchObject({
-      files: [
-        { file_id: "first", emptied: true },
-        { file_id: "stuck", failed: true },
-      ],
+  test("lets sweeps erase other files while one stalls, and then report that one", async () => {
+    const script = vi.fn<Script>((request) => (request.includes("stuck") ? "stalls" : "works"));
+    const [store, sweeper, began] = [storeWith(script), new FileSweeper(), Date.now()];
+    const sweep = (...ids: string[]) => settled(sweeper.sweep(store, ids.map(deletedFile), Date.now()));
+    const emptied = (...ids: string[]) => ids.map((id) => ({ file_id: id, emptied: true }));
+    expect(await sweep("first", "stuck", "last")).toMatchObject({ files: emptied("first", "last") });
+    expect(await sweep("stuck")).toBeUndefined();
+    expect(await sweep("stuck", "later")).toMatchObject({ files: emptied("later") });
+    expect(Date.now() - began).toBeLessThan(5_000);
+    expect(script.mock.calls.filter(([request]) => request.includes("stuck"))).toHaveLength(1);
+
+    await vi.advanceTimersByTimeAsync(120_000);
+    // The result has the time of its own sweep, because it says nothing about parts that arrived later.
+    expect(await sweep("stuck")).toEqual({
+      type: "sweep-files",
+      began,
+      files: [{ file_id: "stuck", emptied: false, failed: true }],
       error: expect.stringContaining("no response"),
     });
-    expect(await settled(sweep(store, due.slice(2), 0))).toMatchObject({ files: [{ emptied: true }] });
+  });
+
+  test("receives the deletions of at most two files at a time", async () => {
+    const script = vi.fn<Script>(() => "stalls");
+    const sweeping = new FileSweeper().sweep(storeWith(script), ["a", "b", "c"].map(deletedFile), 0);
+    expect(await settled(sweeping)).toMatchObject({ files: [{ file_id: "b", failed: true }] });
+    expect(script).toHaveBeenCalledTimes(2);
   });
 });
 

@@ -12,6 +12,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { parseArgs, promisify } from "node:util";
 import { type Client, createClient, type StoredFile } from "../../src/client/index.ts";
+import { RESPONSE_MS } from "../../src/files/requests.ts";
 import { type Produce, runPool } from "../../worker-sim/pool/library.ts";
 import { eventually } from "../cluster/harness.ts";
 import { removeOnExit } from "../support/children.ts";
@@ -134,8 +135,10 @@ async function survivesStalls(site: Site): Promise<void> {
     /no data arrived/,
   );
   for (const { file_id } of [stuck, other]) await client.files.delete(file_id);
-  await eventually("the other file is erased", async () => !(await site.has(other.file_id)), 45_000);
-  assert.match((await client.cluster.get()).warnings.join(), /failed to remove 1 deleted file \(no response/);
+  await eventually("the other file is erased", async () => !(await site.has(other.file_id)), RESPONSE_MS / 2);
+  const isReported = async () =>
+    /failed to remove 1 deleted file \(no response/.test((await client.cluster.get()).warnings.join());
+  await eventually("the stalled listing is reported", isReported, RESPONSE_MS + 15_000);
   await ended;
   proxy.fault = undefined;
   await eventually("the stuck file is erased", async () => !(await site.has(stuck.file_id)), 60_000);
