@@ -103,7 +103,14 @@ const backUpFile: Row = {
     return {
       async ours() {
         const [folder, scratch, intact] = [newDirectory(), newDirectory(), new Set<string>()];
-        const target = { folder, scratch, intact, requireSpace() {}, async onRepair() {} };
+        const target = {
+          folder,
+          scratch,
+          intact,
+          lacked: new Set<string>(),
+          requireSpace() {},
+          async onRepair() {},
+        };
         const { cpuMs } = await timed(() => downloadFiles(stage.client, [record], target));
         strictEqual(intact.size, 1);
         rmSync(folder, { recursive: true });

@@ -13,14 +13,16 @@ import { setImmediate, setTimeout as sleep } from "node:timers/promises";
 import { flush } from "../../process/files/flush.ts";
 import { Problem } from "../../process/problem.ts";
 import { describeError } from "../../process/system-error.ts";
-import { type Client, ClientError } from "../../src/client/index.ts";
+import { hasCode } from "../../src/client/errors.ts";
+import type { Client } from "../../src/client/index.ts";
 import { type FileRecord, partLength } from "../../src/state-machine/file-records.ts";
 import { megabytes } from "../../src/util/bytes.ts";
 import { chunksIn } from "../system/chunks.ts";
-import { reportingTo, withProgress } from "../terminal/progress.ts";
+import { withProgress } from "../terminal/progress.ts";
 import type { RequireSpace } from "./host-reserve.ts";
 
 const SPACE_CHECK_MS = 200;
+const PROBE_RETRY_MS = 2_000;
 const CONCURRENT_FILES = 4;
 const YIELD_MS = 50;
 export const SMALL_BYTES = 2 ** 18;
@@ -169,23 +171,13 @@ export async function transferEach<Item extends { readonly bytes: number }>(
   failed.signal.throwIfAborted();
 }
 
-type RequestOptions = { readonly signal?: AbortSignal };
-
-/** Whether the cluster still has the byte at `offset`. */
-export async function isServed(
-  { files }: Client,
-  fileId: string,
-  offset: number,
-  options: RequestOptions = {},
-): Promise<boolean> {
+/** Whether the cluster serves the byte at `offset`. Returns undefined if it can't say. */
+async function isServed({ files }: Client, fileId: string, offset: number): Promise<boolean | undefined> {
   try {
-    await withProgress(`file ${fileId}`, async (report) => {
-      for await (const _ of files.read(fileId, { offset, ...options, ...reportingTo(report) })) break;
-    });
+    for await (const _ of files.read(fileId, { offset, retry_for_ms: PROBE_RETRY_MS })) break;
     return true;
   } catch (error) {
-    if (error instanceof ClientError && ["file-not-found", "file-lost"].includes(error.code)) return false;
-    throw error;
+    return hasCode(error, "file-not-found", "file-lost") ? false : undefined;
   }
 }
 
@@ -206,13 +198,16 @@ export async function requireCopied(
   files: readonly FileRecord[],
 ): Promise<void> {
   const advice = `See rclone's errors above, if any. --files-from must point to the files directory in the cluster's bucket, and ${directory} needs enough disk space.`;
+  let isStoreFailing = false;
   for (const file of files) {
     const paths = file.parts.map((_, part) => partPath(directory, file, part));
     const gap = paths.findIndex((path) => sizeOf(path) === undefined);
     if (gap < 0) for (const path of [...paths, ...new Set(paths.map(dirname))]) await flush(path);
-    // If the cluster can't read the file, leave it for the download step to handle.
-    else if (await isServed(client, file.file_id, gap * file.part_bytes).catch(() => false))
-      throw new NotCopied(`The backup failed: file ${file.file_id} was not copied. ${advice}`);
+    if (gap < 0 || isStoreFailing) continue;
+    const served = await isServed(client, file.file_id, gap * file.part_bytes);
+    if (served) throw new NotCopied(`The backup failed: file ${file.file_id} was not copied. ${advice}`);
+    // Leave this file and the remaining ones to the download step, which limits how long it waits for them.
+    isStoreFailing = served === undefined;
   }
 }
 

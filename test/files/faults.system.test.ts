@@ -1,7 +1,8 @@
 /** Tests a real cluster whose bucket is behind a fault proxy. `npm run trial -- bucket` does so at full size. */
-import { expect, onTestFinished, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { createClient } from "../../src/client/index.ts";
-import { addWork, newCluster, newDirectory } from "../backup/support.ts";
+import { addWork, exportIn, intactFilesIn, newCluster, newDirectory } from "../backup/support.ts";
+import { outcomeOf } from "../cli/in-process.ts";
 import { randomFaults, startFaultProxy } from "../support/fault-proxy.ts";
 import { startMemoryBucket } from "../support/memory-bucket.ts";
 import { hashOfStored, seededBytes } from "./support.ts";
@@ -28,6 +29,24 @@ test("a backup, a restore and erasure finish while one request in five fails", a
   expect(next.bucket.objects).toEqual(old.bucket.objects);
   for (const { file_id } of files.slice(50)) await next.client.files.delete(file_id);
   await expect.poll(() => next.bucket.objects.size, { timeout: 40_000 }).toBe(50);
+});
+
+test("a file whose listing stalls doesn't delay the erasure of others", async () => {
+  const { client, bucket, proxy } = await behindProxy();
+  const upload = (seed: string) => client.files.upload(seededBytes(seed, 100));
+  const [stuck, other] = [await upload("stuck"), await upload("other")];
+  const stalled = Promise.withResolvers<void>();
+  proxy.fault = ({ key, isListing }) => {
+    if (!isListing || !key.includes(stuck.file_id)) return undefined;
+    stalled.resolve();
+    return "stall";
+  };
+  await client.files.delete(stuck.file_id);
+  await stalled.promise;
+  await client.files.delete(other.file_id);
+  await expect.poll(() => bucket.objects.size, { timeout: 40_000 }).toBe(1);
+  // The stalled request hasn't reached its deadline yet, or the cluster would report it.
+  expect((await client.cluster.get()).warnings.join()).not.toContain("failed to remove");
 });
 
 test("an import doesn't take a bucket for empty if its listing is cut short", async () => {
@@ -75,4 +94,24 @@ test("downloads that hang count against the store before their clients give up",
   // The store's own deadline comes too late, because Cloudflare drops a request when its client leaves.
   await expect.poll(error, { timeout: 60_000, interval: 1_000 }).toBeDefined();
   expect(await error()).toBe("reads keep failing (it has stalled for 8 s)");
+}, 120_000);
+
+test("a backup whose downloads all hang publishes the rest, and prints the store's error", async () => {
+  const [{ url, cli, client, bucket }, directory] = [await behindProxy(), newDirectory()];
+  const saved = await addWork(client, "saved");
+  await cli("backup", directory);
+  const hung = [await addWork(client, "a"), await addWork(client, "b")];
+  // The downloads really hang. Only the backup's two minutes pass faster.
+  onTestFinished(() => void vi.useRealTimers());
+  vi.useFakeTimers({ toFake: ["Date"], shouldAdvanceTime: true });
+  bucket.disturb = (method, key) => {
+    if (method !== "GET" || !key.startsWith("files/")) return false;
+    vi.setSystemTime(Date.now() + 20_000);
+    return true;
+  };
+  const { failure, errors } = await outcomeOf("backup", directory, "--url", url);
+  expect(failure).toMatchObject({ exitCode: 3, message: expect.stringContaining("2 files couldn't") });
+  expect(errors).toMatch(/reads keep failing \((it has stalled for 8 s|no response within 30 s)\)/);
+  expect(intactFilesIn(directory)).toEqual([saved.file_id]);
+  for (const { task_id } of hung) expect(exportIn(directory)).toContain(task_id);
 }, 120_000);
