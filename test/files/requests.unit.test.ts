@@ -128,6 +128,21 @@ describe.for(Object.entries(STORES))("the %s store", ([, storeWith]) => {
   });
 });
 
+test("a sweep reports a slow deletion once it ends, so that the next one can move to the background", async () => {
+  const store = s3With(async (url) => {
+    await new Promise((resolve) => setTimeout(resolve, url.includes("slow") ? 3_000 : 1_500));
+    return new Response(url.includes("stuck") ? new ReadableStream() : EMPTY_LISTING);
+  });
+  const [sweeper, began] = [new FileSweeper(), Date.now()];
+  let due = ["slow", "quick", "stuck", "last"];
+  while (due.includes("last")) {
+    const command = await settled(sweeper.sweep(store, due.map(deletedFile), Date.now()));
+    due = due.filter((id) => !JSON.stringify(command ?? "").includes(`"${id}"`));
+  }
+  expect(due).toEqual(["stuck"]);
+  expect(Date.now() - began).toBeLessThan(10_000);
+});
+
 test.for([
   EMPTY_LISTING.slice(0, 10),
   EMPTY_LISTING.slice(0, -5),

@@ -112,13 +112,14 @@ export class FileSweeper {
     const deadline = Date.now() + SWEEP_MS;
     let hasFailed = false;
     for (const file of others) {
-      if (swept.length > 0 && Date.now() >= deadline) break;
+      // Also stop once the slow deletion has ended, so that another one can take its place.
+      if (swept.length > 0 && (Date.now() >= deadline || this.#slow?.result !== undefined)) break;
       if (hasFailed && file.state === "deleted") await sleep(FAILURE_PAUSE_MS);
       const result = await this.#resultOf(file, sweepFile(store, file), began);
       if (result !== undefined) swept.push(result);
       if (file.state === "deleted") hasFailed = store !== undefined && result?.error !== undefined;
     }
-    return commandFor(began, swept);
+    return swept.length === 0 && this.#slow !== undefined ? undefined : commandFor(began, swept);
   }
 
   /** Waits for a deletion. Returns undefined if it has moved to the background instead. */
