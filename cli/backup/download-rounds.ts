@@ -2,6 +2,7 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { backoff } from "../../src/client/backoff.ts";
+import { noResponse } from "../../src/client/errors.ts";
 import { ClientError } from "../../src/client/index.ts";
 import type { FileRecord } from "../../src/state-machine/file-records.ts";
 import { type Transfer, transferEach } from "./file-copy.ts";
@@ -19,6 +20,11 @@ export const RETRY_MS = 2_000;
 const LARGE_BYTES = 2 ** 24;
 /** How long we keep trying while no file can be read. All files share this period. */
 const PATIENCE_MS = 120_000;
+/**
+ * How many downloads must fail in a row before we skip files that we haven't tried. A few stalls can use up
+ * our patience, although most files are readable.
+ */
+const OUTAGE_FAILURES = 48;
 const ROUND_BACKOFF = { first_ms: 500, max_ms: 15_000 };
 
 /**
@@ -32,10 +38,25 @@ function inDownloadOrder(files: readonly FileRecord[], lacked: ReadonlySet<strin
     .map(({ file }) => file);
 }
 
+/** The downloads that have failed since the last one that reached the store. */
+interface Outage {
+  readonly since: number;
+  readonly failures: number;
+}
+
+/**
+ * Keeps retrying a large file, because the next round would restart its download from the beginning. During an
+ * outage we don't wait for each file, but a large one may still resume a download that is making progress.
+ */
+function retryOptions({ bytes }: FileRecord, outage: Outage | undefined): { readonly retry_for_ms?: number } {
+  if (bytes > LARGE_BYTES) return outage ? { retry_for_ms: RETRY_MS } : {};
+  return { retry_for_ms: outage ? 0 : RETRY_MS };
+}
+
 /**
  * Attempts each file, and retries the unreadable ones in later rounds, so that they can't delay the others.
  * Gives up once no file could be read for {@link PATIENCE_MS}.
- * @returns The reason for each file that is still missing. For a file that we never reached, it is the latest error.
+ * @returns The reason for each file that is still missing.
  */
 export async function inRounds(
   files: readonly FileRecord[],
@@ -43,29 +64,33 @@ export async function inRounds(
   attempt: Attempt,
 ): Promise<Map<string, MissingReason>> {
   const absent = new Map<string, MissingReason>();
-  let left = inDownloadOrder(files, lacked);
-  let outage: { readonly since: number; readonly error: ClientError } | undefined;
-  const finalError = (): ClientError | undefined =>
-    outage && Date.now() - outage.since >= PATIENCE_MS ? outage.error : undefined;
-  const attemptOnce = async (file: FileRecord, transfer: Transfer): Promise<MissingReason | undefined> => {
-    // Keep retrying a large file, because the next round would restart its download from the beginning. But
-    // while one file after another fails, don't wait for each of them.
-    const retry = outage ? { retry_for_ms: 0 } : file.bytes <= LARGE_BYTES && { retry_for_ms: RETRY_MS };
-    const reason = await attempt(file, { ...transfer, ...retry });
-    if (reason instanceof ClientError) outage = { since: outage?.since ?? Date.now(), error: reason };
-    // The cluster knows that a file is deleted without asking the store.
-    else if (reason !== "deleted") outage = undefined;
-    return reason;
-  };
-  for (let round = 0; left.length > 0 && finalError() === undefined; round++) {
+  const left = new Set(inDownloadOrder(files, lacked));
+  let outage: Outage | undefined;
+  const isWorthTrying = ({ file_id }: FileRecord): boolean =>
+    outage === undefined ||
+    Date.now() - outage.since < PATIENCE_MS ||
+    (!absent.has(file_id) && outage.failures < OUTAGE_FAILURES);
+  for (let round = 0; [...left].some(isWorthTrying); round++) {
     if (round > 0) await sleep(backoff(round - 1, ROUND_BACKOFF));
-    await transferEach(round === 0 ? "Downloading files" : "Retrying files", left, async (file, transfer) => {
-      const error = finalError();
-      const reason = error ? (absent.get(file.file_id) ?? error) : await attemptOnce(file, transfer);
-      if (reason === undefined) absent.delete(file.file_id);
-      else absent.set(file.file_id, reason);
-    });
-    left = left.filter(({ file_id }) => absent.get(file_id) instanceof ClientError);
+    await transferEach(
+      round === 0 ? "Downloading files" : "Retrying files",
+      [...left],
+      async (file, transfer) => {
+        if (!isWorthTrying(file)) return;
+        const reason = await attempt(file, { ...transfer, ...retryOptions(file, outage) });
+        if (reason === undefined) absent.delete(file.file_id);
+        else absent.set(file.file_id, reason);
+        if (reason instanceof ClientError) {
+          outage = { since: outage?.since ?? Date.now(), failures: (outage?.failures ?? 0) + 1 };
+          return;
+        }
+        left.delete(file);
+        // The cluster knows that a file is deleted without asking the store.
+        if (reason !== "deleted") outage = undefined;
+      },
+    );
   }
+  const untried = noResponse("it wasn't tried, because the other downloads kept failing");
+  for (const { file_id } of left) if (!absent.has(file_id)) absent.set(file_id, untried);
   return absent;
 }
