@@ -11,10 +11,37 @@ import type { Bytes, FileStore, Filled, FillingReader } from "./store.ts";
 const CHUNK_BYTES = 2 ** 18;
 /** A restore reads thousands of small objects, and a full buffer for each would cost more than its contents. */
 const FIRST_CHUNK_BYTES = 2 ** 15;
+/** Enough to show that the store sends data, but little enough to arrive in time over any link. */
+const HEAD_BYTES = 2 ** 12;
 const CHUNK_MS_MAX = 2 * RESPONSE_MS;
 
 /** Thrown when a body breaks off or stalls. Its request has succeeded, so only the reader can retry it. */
 export class BodyFailed extends Error {}
+
+/** Returns a function that fills a buffer from `reader`, unless the body ends first. */
+function fillFrom(reader: FillingReader): (into: Uint8Array) => Promise<Filled> {
+  let fail = (_: unknown): void => {};
+  const timer = new LazyTimer(() => fail(`no data was received for ${CHUNK_MS_MAX / 1_000} s`));
+  return (into) =>
+    new Promise<Filled>((resolve, reject) => {
+      fail = (cause) => reject(new BodyFailed(reasonOf(cause)));
+      timer.set(CHUNK_MS_MAX);
+      reader.readAtLeast(into.length, into).then(resolve, fail);
+    }).finally(() => timer.stop());
+}
+
+/** Reads the first bytes of a body, and leaves the rest in the stream. The stream is canceled if that fails. */
+export async function readHead(stream: Bytes): Promise<Uint8Array | undefined> {
+  const reader = stream.getReader({ mode: "byob" });
+  try {
+    const { value } = await fillFrom(reader as unknown as FillingReader)(new Uint8Array(HEAD_BYTES));
+    reader.releaseLock();
+    return value;
+  } catch (error) {
+    void reader.cancel().catch(() => undefined);
+    throw error;
+  }
+}
 
 /**
  * Yields a stream in chunks, each of which is overwritten by the next. We fill a large buffer, because the
@@ -22,14 +49,7 @@ export class BodyFailed extends Error {}
  */
 export async function* largeChunksOf(stream: Bytes): AsyncGenerator<Uint8Array> {
   const reader = stream.getReader({ mode: "byob" }) as unknown as FillingReader;
-  let fail = (_: unknown): void => {};
-  const timer = new LazyTimer(() => fail(`no data was received for ${CHUNK_MS_MAX / 1_000} s`));
-  const read = (into: Uint8Array): Promise<Filled> =>
-    new Promise<Filled>((resolve, reject) => {
-      fail = (cause) => reject(new BodyFailed(reasonOf(cause)));
-      timer.set(CHUNK_MS_MAX);
-      reader.readAtLeast(into.length, into).then(resolve, fail);
-    }).finally(() => timer.stop());
+  const read = fillFrom(reader);
   let into: Uint8Array = new Uint8Array(FIRST_CHUNK_BYTES);
   let hasEnded = false;
   try {

@@ -7,7 +7,7 @@
 import { sleep, startTimer } from "../runtime/timers.ts";
 import { type FileRecord, PART_MS_MAX, partLength } from "../state-machine/file-records.ts";
 import { byteCount } from "../util/bytes.ts";
-import { pipeBody } from "./object-body.ts";
+import { pipeBody, readHead } from "./object-body.ts";
 import { type ByteRange, type Bytes, type FileStore, type FillingReader, KEYS_MAX } from "./store.ts";
 
 /** workerd's stream with a declared length. It errors if it receives too many or too few bytes. */
@@ -298,13 +298,25 @@ export async function readRange(store: FileStore, file: StoredFile, range: ByteR
   if (lost !== undefined) throw partLost(lost);
   const pieces = piecesOf(store, file, range, true);
   const { value: first } = await pieces.next();
+  // Wait for some data, because a store can send its headers and then stall. Nobody can tell that from a slow
+  // client once the runtime's pipe has taken over, but a client that resumes will get here again.
+  const head =
+    first &&
+    (await readHead(first).catch((error: unknown) => {
+      void pieces.return(undefined);
+      throw error;
+    }));
   const { readable, writable } = new FixedLengthStream(range.length);
   const pipe = async (): Promise<void> => {
+    const writer = writable.getWriter();
+    await writer.write(head ?? new Uint8Array()).finally(() => writer.releaseLock());
     for (let piece = first; piece !== undefined; piece = (await pieces.next()).value)
       await pipeBody(piece, writable);
     await writable.close();
   };
-  pipe().catch((error: unknown) => Promise.allSettled([writable.abort(error), pieces.return(undefined)]));
+  pipe().catch((error: unknown) =>
+    Promise.allSettled([writable.abort(error), first?.cancel(), pieces.return(undefined)]),
+  );
   return readable;
 }
 

@@ -83,18 +83,29 @@ test("the cluster reports uploads and reads that keep failing, and their recover
   await expect.poll(metric, { timeout: 20_000 }).toBe("1");
 }, 120_000);
 
-test("downloads that hang count against the store before their clients give up", async () => {
-  const { url, client, bucket } = await behindProxy();
-  const { file_id } = await addWork(client, "stored");
-  const impatient = createClient({ url, retry_for_ms: 0 });
-  const error = async () => (await client.overview()).file_store_error;
-  bucket.disturb = (method) => method === "GET";
-  const downloading = setInterval(() => void hashOfStored(impatient, file_id).catch(() => undefined), 2_000);
-  onTestFinished(() => clearInterval(downloading));
-  // The store's own deadline comes too late, because Cloudflare drops a request when its client leaves.
-  await expect.poll(error, { timeout: 60_000, interval: 1_000 }).toBeDefined();
-  expect(await error()).toBe("reads keep failing (it has stalled for 8 s)");
-}, 120_000);
+test.for(["headers", "body"])(
+  "downloads that hang in their %s count against the store before their clients give up",
+  { timeout: 120_000 },
+  async (missing) => {
+    const { url, client, bucket } = await behindProxy();
+    const { file_id, bytes } = await addWork(client, "stored");
+    const impatient = createClient({ url, retry_for_ms: 0 });
+    const error = async () => (await client.overview()).file_store_error;
+    bucket.disturb = (method, _, response) => {
+      if (method === "GET" && missing === "body")
+        response.writeHead(200, { "content-length": bytes }).write("a");
+      return method === "GET";
+    };
+    const downloading = setInterval(
+      () => void hashOfStored(impatient, file_id).catch(() => undefined),
+      2_000,
+    );
+    onTestFinished(() => clearInterval(downloading));
+    // The store's own deadline comes too late, because Cloudflare drops a request when its client leaves.
+    await expect.poll(error, { timeout: 60_000, interval: 1_000 }).toBeDefined();
+    expect(await error()).toBe("reads keep failing (it has stalled for 8 s)");
+  },
+);
 
 test("a backup whose downloads all hang publishes the rest, and prints the store's error", async () => {
   const [{ url, cli, client, bucket }, directory] = [await behindProxy(), newDirectory()];
