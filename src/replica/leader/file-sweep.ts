@@ -112,9 +112,9 @@ export class FileSweeper {
     const deadline = Date.now() + SWEEP_MS;
     let hasFailed = false;
     for (const file of others) {
+      if (hasFailed && file.state === "deleted") await sleep(FAILURE_PAUSE_MS);
       // Also stop once the slow deletion has ended, so that another one can take its place.
       if (swept.length > 0 && (Date.now() >= deadline || this.#slow?.result !== undefined)) break;
-      if (hasFailed && file.state === "deleted") await sleep(FAILURE_PAUSE_MS);
       const result = await this.#resultOf(file, sweepFile(store, file), began);
       if (result !== undefined) swept.push(result);
       if (file.state === "deleted") hasFailed = store !== undefined && result?.error !== undefined;
