@@ -25,6 +25,7 @@ const PATIENCE_MS = 120_000;
  * our patience, although most files are readable.
  */
 const OUTAGE_FAILURES = 48;
+const HURRY_AFTER_FAILURES = 4;
 const ROUND_BACKOFF = { first_ms: 500, max_ms: 15_000 };
 
 /**
@@ -48,14 +49,15 @@ interface Outage {
  * Keeps retrying a large file, because the next round would restart its download from the beginning. During an
  * outage we don't wait for each file, but a large one may still resume a download that is making progress.
  */
-function retryOptions({ bytes }: FileRecord, outage: Outage | undefined): { readonly retry_for_ms?: number } {
-  if (bytes > LARGE_BYTES) return outage ? { retry_for_ms: RETRY_MS } : {};
-  return { retry_for_ms: outage ? 0 : RETRY_MS };
+function retryOptions({ bytes }: FileRecord, failures = 0): { readonly retry_for_ms?: number } {
+  if (bytes > LARGE_BYTES) return failures < HURRY_AFTER_FAILURES ? {} : { retry_for_ms: RETRY_MS };
+  return { retry_for_ms: failures < HURRY_AFTER_FAILURES ? RETRY_MS : 0 };
 }
 
 /**
  * Attempts each file, and retries the unreadable ones in later rounds, so that they can't delay the others.
- * Gives up once no file could be read for {@link PATIENCE_MS}.
+ * Gives up once no file could be read for {@link PATIENCE_MS}, but skips files that it hasn't tried only after
+ * {@link OUTAGE_FAILURES} failures in a row.
  * @returns The reason for each file that is still missing.
  */
 export async function inRounds(
@@ -77,14 +79,16 @@ export async function inRounds(
       [...left],
       async (file, transfer) => {
         if (!isWorthTrying(file)) return;
-        const reason = await attempt(file, { ...transfer, ...retryOptions(file, outage) });
+        const reason = await attempt(file, { ...transfer, ...retryOptions(file, outage?.failures) });
         if (reason === undefined) absent.delete(file.file_id);
         else absent.set(file.file_id, reason);
+        left.delete(file);
         if (reason instanceof ClientError) {
+          // It goes to the end, so that the next round starts with any files that this one skips.
+          left.add(file);
           outage = { since: outage?.since ?? Date.now(), failures: (outage?.failures ?? 0) + 1 };
           return;
         }
-        left.delete(file);
         // The cluster knows that a file is deleted without asking the store.
         if (reason !== "deleted") outage = undefined;
       },

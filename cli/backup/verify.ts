@@ -25,7 +25,7 @@ interface Verdict {
   readonly folder: string;
   readonly state: keyof typeof STATE_LABELS;
   readonly summary: string;
-  /** One message for each lost or damaged file. */
+  /** One message for each missing or damaged file. */
   readonly files: readonly string[];
 }
 
@@ -61,12 +61,17 @@ async function verdictOf(directory: string, check: typeof findDefect): Promise<V
     const { known, flaws } = await checkFiles(directory, backup, check);
     const { manifest, lines } = backup;
     const erasedIds = new Set(manifest?.erased);
-    const lost = known.filter(({ file_id }) => !erasedIds.has(file_id));
+    const unserved = known.filter(({ file_id }) => !erasedIds.has(file_id));
     const files = [
       ...Array.from(flaws, ([{ file_id }, defect]) => `file ${file_id} is ${defect}`).sort(),
-      ...lost.map(({ file_id }) => `file ${file_id} was already lost in the cluster`).sort(),
+      ...unserved
+        .map(
+          ({ file_id }) =>
+            `file ${file_id} is missing, because the cluster couldn't serve it during the backup`,
+        )
+        .sort(),
     ];
-    const [total, erased] = [backup.files.length, known.length - lost.length];
+    const [total, erased] = [backup.files.length, known.length - unserved.length];
     const note = erased === 0 ? "" : ` (${erased} erased during the backup)`;
     const counts = `${lines} lines, ${total - files.length - erased} of ${total} files${note}`;
     const origin = manifest

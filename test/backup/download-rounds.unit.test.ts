@@ -35,8 +35,28 @@ test("a file that wasn't tried isn't reported with another file's error", async 
     expect(String(reason)).toContain(tried.has(fileId) ? "it stalled" : "wasn't tried");
 });
 
-test("a large file can still resume its download after a failure", async () => {
+test.for([
+  // The client's default is two minutes.
+  { failures: 1, retryMs: undefined },
+  { failures: 4, retryMs: 2_000 },
+])("after $failures failures, a large file has $retryMs ms to resume", async ({ failures, retryMs }) => {
+  const periods: (number | undefined)[] = [];
   const attempt = async (_: FileRecord, { retry_for_ms }: AttemptOptions) =>
-    retry_for_ms ? undefined : failAfter(100_000);
-  expect(await inRounds([fileOf("large", 2 ** 32)], new Set(), attempt)).toEqual(new Map());
+    periods.push(retry_for_ms) <= failures ? failAfter(1_000) : undefined;
+  const files = Array.from({ length: failures }, (_, nth) => fileOf(`${nth}`, 2 ** 32));
+  expect(await inRounds(files, new Set(), attempt)).toEqual(new Map());
+  expect(periods.slice(failures)).toEqual(files.map(() => retryMs));
+});
+
+test("files that were skipped come first once the store serves one again", async () => {
+  const bad = new Set<FileRecord>();
+  const recovered = Promise.withResolvers<undefined>();
+  let slow: FileRecord | undefined;
+  const absent = await inRounds(filesOf(100), new Set(), async (file) => {
+    slow ??= file;
+    if (file === slow) return recovered.promise;
+    if (bad.size < 60 && bad.add(file).size === 48) setImmediate(() => recovered.resolve(undefined));
+    return bad.has(file) ? failAfter(10_000) : undefined;
+  });
+  expect(absent.size).toBe(bad.size);
 });

@@ -39,7 +39,7 @@ test("a file that is throttled for a minute is saved", async () => {
   expect(intactFilesIn(directory)).toHaveLength(2);
 });
 
-test("an unreadable file isn't called damaged, and fails only the first backup that lacks it", async () => {
+test("an unreadable file isn't called damaged or lost, and fails only the first backup that lacks it", async () => {
   let isThrottled = true;
   const { bucket, directory, file_id, other, backUp } = await throttling(() => isThrottled, 130_000);
   const first = await backUp();
@@ -47,6 +47,8 @@ test("an unreadable file isn't called damaged, and fails only the first backup t
   expect(first.errors).toMatch(new RegExp(`missing file ${file_id}, which couldn't be read: .*503 SlowDown`));
   expect([intactFilesIn(directory), bucket.objects.size]).toEqual([[other.file_id], 2]);
   expect(JSON.parse(readFileSync(join(directory, "backup.manifest.json"), "utf8")).unread).toEqual([file_id]);
+  const { output } = await outcomeOf("backup", "--verify", directory);
+  expect(output).toContain(`file ${file_id} is missing, because the cluster couldn't serve it`);
 
   expect(await backUp()).toEqual({ output: expect.stringContaining("and 1 file"), errors: first.errors });
   isThrottled = false;
@@ -82,7 +84,7 @@ test("a backup gives up after two minutes, however many files hang", async () =>
   expect(Date.now() - began).toBeLessThan(160_000);
   expect(timedOut.size).toBeLessThan(60);
   expect(errors.match(/missing file /g)).toHaveLength(20);
-  expect(errors).toContain("150 files couldn't be read in total");
+  expect(errors).toContain("150 files couldn't be read or were skipped");
   expect(JSON.parse(readFileSync(join(directory, "backup.manifest.json"), "utf8")).unread).toEqual(ids);
 });
 

@@ -189,7 +189,7 @@ test("a backup reports lost or unreadable files, and still saves the others", as
     expect.stringContaining("backup is missing 2 files"),
   );
   expect((await troika("backup", "--verify", directory)).output).toContain(
-    `${lost.file_id} was already lost`,
+    `${lost.file_id} is missing, because the cluster couldn't serve it`,
   );
   expect((await (await newCluster()).cli("import", directory)).errors).toContain(
     `is missing file ${lost.file_id}`,
