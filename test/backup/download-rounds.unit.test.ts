@@ -56,7 +56,7 @@ test("files that were skipped come first once the store serves one again", async
     slow ??= file;
     if (file === slow) return recovered.promise;
     if (bad.size < 60 && bad.add(file).size === 48) setImmediate(() => recovered.resolve(undefined));
-    return bad.has(file) ? failAfter(10_000) : undefined;
+    return bad.has(file) ? failAfter(2_500) : undefined;
   });
   expect(absent.size).toBe(bad.size);
 });
