@@ -25,6 +25,7 @@ const PATIENCE_MS = 120_000;
  * our patience, although most files are readable.
  */
 const OUTAGE_FAILURES = 48;
+/** After this many failures in a row, we stop retrying each file on its own. */
 const HURRY_AFTER_FAILURES = 4;
 const ROUND_BACKOFF = { first_ms: 500, max_ms: 15_000 };
 

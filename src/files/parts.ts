@@ -283,11 +283,17 @@ export async function findLostPart(
   return found === undefined ? suspect.key : undefined;
 }
 
+export interface Download {
+  readonly body: Bytes;
+  /** Resolves once the store has sent some data, which its headers alone don't prove. */
+  readonly started: Promise<unknown>;
+}
+
 /**
- * Streams a byte range of a file. Rejects if one of its parts is lost, or the first can't be read. A later
+ * Streams a byte range of a file. Rejects if one of its parts is lost, or the first can't be opened. A later
  * failure aborts the stream, and the client resumes from there.
  */
-export async function readRange(store: FileStore, file: StoredFile, range: ByteRange): Promise<Bytes> {
+export async function readRange(store: FileStore, file: StoredFile, range: ByteRange): Promise<Download> {
   // Look for lost parts before sending anything. An aborted stream loses its last bytes, so a client that
   // resumes might never get close enough to such a part to receive an error. `piecesOf` checks the first two.
   const later = [...file.parts.keys()].slice(
@@ -298,18 +304,14 @@ export async function readRange(store: FileStore, file: StoredFile, range: ByteR
   if (lost !== undefined) throw partLost(lost);
   const pieces = piecesOf(store, file, range, true);
   const { value: first } = await pieces.next();
-  // Wait for some data, because a store can send its headers and then stall. Nobody can tell that from a slow
-  // client once the runtime's pipe has taken over, but a client that resumes will get here again.
-  const head =
-    first &&
-    (await readHead(first).catch((error: unknown) => {
-      void pieces.return(undefined);
-      throw error;
-    }));
+  // Read the first bytes ourselves, because the runtime's pipe shows no progress. A client that resumes after
+  // a later stall comes back here.
+  const head = Promise.resolve(first && readHead(first));
   const { readable, writable } = new FixedLengthStream(range.length);
   const pipe = async (): Promise<void> => {
+    const bytes = (await head) ?? new Uint8Array();
     const writer = writable.getWriter();
-    await writer.write(head ?? new Uint8Array()).finally(() => writer.releaseLock());
+    await writer.write(bytes).finally(() => writer.releaseLock());
     for (let piece = first; piece !== undefined; piece = (await pieces.next()).value)
       await pipeBody(piece, writable);
     await writable.close();
@@ -317,7 +319,7 @@ export async function readRange(store: FileStore, file: StoredFile, range: ByteR
   pipe().catch((error: unknown) =>
     Promise.allSettled([writable.abort(error), first?.cancel(), pieces.return(undefined)]),
   );
-  return readable;
+  return { body: readable, started: head };
 }
 
 /**

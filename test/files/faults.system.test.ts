@@ -107,6 +107,19 @@ test.for(["headers", "body"])(
   },
 );
 
+test("a download succeeds if its body starts later than a client waits for headers", async () => {
+  const { url, client, bucket } = await behindProxy();
+  const { file_id, bytes, sha256 } = await addWork(client, "stored");
+  bucket.disturb = (method, key, response) => {
+    if (method !== "GET" || !key.includes(file_id)) return false;
+    response.writeHead(200, { "content-length": bytes }).write(bucket.objects.get(key)?.subarray(0, 1));
+    setTimeout(() => response.end(bucket.objects.get(key)?.subarray(1)), 12_000);
+    return true;
+  };
+  expect(await hashOfStored(createClient({ url, retry_for_ms: 0 }), file_id)).toBe(sha256);
+  expect((await client.overview()).file_store_error).toBeUndefined();
+});
+
 test("a backup whose downloads all hang publishes the rest, and prints the store's error", async () => {
   const [{ url, cli, client, bucket }, directory] = [await behindProxy(), newDirectory()];
   const saved = await addWork(client, "saved");
