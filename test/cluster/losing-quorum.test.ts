@@ -20,30 +20,40 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.stop());
 
-test("when quorum is lost, acknowledged writes survive, rejected ones never appear, and the rest return 504", async () => {
+test("when quorum is lost, acknowledged writes survive, rejected ones never appear, and the rest return 504", async (context) => {
   const leader = await leaderOf(cluster);
   const others = cluster.names.filter((name) => name !== leader);
   const writes: Promise<{ kind: string; status: number }>[] = [];
   let acknowledged = 0;
+  let answered = 0;
   const write = async (kind: string) => {
     const { status } = await cluster.post("/events", event(kind, {}));
+    answered += 1;
     if (status === 200) acknowledged += 1;
     return { kind, status };
   };
   let over = false;
   const load = (async () => {
-    for (let count = 0; !over; count++) {
-      writes.push(write(`Racing${count}`));
-      await new Promise((resolve) => setTimeout(resolve, 5));
+    while (!over) {
+      writes.push(write(`Racing${writes.length}`));
+      // Slow down as writes pile up. At a fixed rate, they could overload a slow machine for good.
+      await new Promise((resolve) => setTimeout(resolve, 5 + (writes.length - answered) / 2));
     }
   })();
+  // If the test fails early, its writes must end before the cluster stops.
+  context.onTestFinished(async () => {
+    over = true;
+    await Promise.allSettled(writes);
+  });
   await eventually("writes are acknowledged", async () => acknowledged > 10);
   await Promise.all(others.map((name) => cluster.fault(name, "stop")));
   await eventually("the cluster is not ready", async () => (await cluster.fetch("/readyz")).status === 503);
   // A failing /readyz isn't enough, because it also fails when the leader is merely slow and still appends
   // writes.
   await eventually("the leader has stepped down", async () => {
-    return (await cluster.json(`/replicas/${leader}/status`)).body.is_leader === false;
+    const { status, body, text } = await cluster.json(`/replicas/${leader}/status`);
+    if (status !== 200) throw new Error(text);
+    return body.is_leader === false;
   });
   const refused = write("SentWithoutQuorum");
   over = true;
