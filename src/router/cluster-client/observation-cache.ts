@@ -6,13 +6,17 @@
  *
  * A request never awaits another request's promise, because if that request is canceled, the runtime leaves
  * the promise pending forever. Instead it polls the cache, and sends the query itself if no result arrives
- * within the period.
+ * within the period. The more requests are waiting, the less often each one polls, because their timers would
+ * otherwise use up the thread, which a replica may share.
  */
 import { sleep } from "../../runtime/timers.ts";
 import { isRecent } from "../util/recent.ts";
 
 const PERIOD_MS = 1_000;
-const POLL_MS = 20;
+const POLL_MS_MIN = 20;
+const POLL_MS_MAX = 1_000;
+/** The gap between the polls of two waiting requests. */
+const POLL_GAP_MS = 1;
 
 export interface Observed<Value> {
   readonly value: Value;
@@ -24,6 +28,16 @@ interface CacheEntry {
   /** When the query was last sent. */
   began: number;
   newest?: Observed<unknown>;
+  /** The latest time that a waiting request has reserved for its next poll. */
+  pollAt?: number;
+}
+
+/** Reserves the next free time to poll an entry, and returns how long that is from `now`. */
+function reservePoll(entry: CacheEntry, now: number): number {
+  const turnMs = (entry.pollAt ?? now) + POLL_GAP_MS - now;
+  const ms = Math.min(Math.max(turnMs, POLL_MS_MIN), POLL_MS_MAX);
+  entry.pollAt = now + ms;
+  return ms;
 }
 
 export class ObservationCache {
@@ -47,14 +61,14 @@ export class ObservationCache {
   /**
    * Like {@link get}, but only accepts the result of a query that was sent after `seen`.
    *
-   * @param pollMs How often to poll while another request's query is in flight.
+   * @param pollMs How often to poll for another request's result. By default, the waiting requests take turns.
    */
   async newerThan<Value>(
     seen: number,
     key: string,
     observe: () => Promise<Value>,
     periodMs = PERIOD_MS,
-    pollMs = POLL_MS,
+    pollMs?: number,
   ): Promise<Observed<Value>> {
     const known: CacheEntry = this.#entries.get(key) ?? { began: Number.NEGATIVE_INFINITY };
     this.#entries.set(key, known);
@@ -74,7 +88,7 @@ export class ObservationCache {
         if (known.newest === undefined || known.newest.began < began) known.newest = observed;
         return observed;
       }
-      await sleep(pollMs);
+      await sleep(pollMs ?? reservePoll(known, began));
     }
   }
 }

@@ -2,6 +2,7 @@
 import { type Mutation, test } from "../mutation.ts";
 
 const ACCESS = "test/router/access.test.ts";
+const WAITING = "test/router/waiting-requests.test.ts";
 
 export const router: readonly Mutation[] = [
   {
@@ -120,6 +121,49 @@ export const router: readonly Mutation[] = [
     before: "    probe: { ...search.probe, at: Math.min(search.probe.at, now) },\n",
     after: "",
     killer: test("test/router/forwarding.test.ts", "cuts a backoff short when a new leader is elected"),
+  },
+  {
+    id: "retries-not-shared",
+    fault: "the retries of waiting writes keep the replicas from electing a leader",
+    file: "src/router/cluster-client/leader-search.ts",
+    before: "(hint.retriedAt ?? NEVER)",
+    after: "NEVER",
+    killer: test(WAITING, "%s take turns to retry while there is no leader, and all reach the new one"),
+  },
+  {
+    id: "turn-never-comes",
+    fault: "a write that waited for its turn fails, although its leader is back",
+    file: "src/router/cluster-client/leader-search.ts",
+    before: " || next.awaitsTurn",
+    after: "",
+    killer: test(
+      WAITING,
+      "after a broken connection, writes return to the same leader as soon as a probe finds it",
+    ),
+  },
+  {
+    id: "stale-reads-take-turns",
+    fault: "stale reads are slow while there is no leader",
+    file: "src/router/cluster-client/leader-search.ts",
+    before: " || rules.stale === true || rules.only === true",
+    after: "",
+    killer: test(WAITING, "%s don't wait for each other's retries, because they need no leader"),
+  },
+  {
+    id: "polls-not-spread",
+    fault: "the timers of waiting writes use up the thread",
+    file: "src/router/cluster-client/observation-cache.ts",
+    before: "  entry.pollAt = now + ms;\n",
+    after: "",
+    killer: test(WAITING, "hundreds of waiting writes set only a few thousand timers a second"),
+  },
+  {
+    id: "long-polls-reserve-turns",
+    fault: "/readyz is slow while many long polls wait",
+    file: "src/router/cluster-client/observation-cache.ts",
+    before: "pollMs ?? reservePoll(known, began)",
+    after: "Math.max(pollMs ?? 0, reservePoll(known, began))",
+    killer: test(WAITING, "waiting long polls don't delay a health check that shares their probe"),
   },
   {
     id: "poll-waits-anew",
