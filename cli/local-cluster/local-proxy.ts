@@ -153,6 +153,8 @@ export async function openLocalProxy(options: LocalProxyOptions): Promise<LocalP
       // A removed replica's process doesn't serve clients, so send their retries to another one.
       if (response.statusCode === 503) avoid(target.port);
       outgoing.writeHead(response.statusCode ?? 502, messageHeaders(response.headers));
+      // Node holds the headers back until the body starts, so a slow download would look like no response.
+      if (isRead) outgoing.flushHeaders();
       response.on("error", () => outgoing.destroy());
       if (ticket === undefined || incoming.readableEnded) response.pipe(outgoing);
       // The part was rejected. Drain it first, because some clients don't read the response until they have

@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { createServer, type IncomingMessage, type request, type Server } from "node:http";
 import { type AddressInfo, connect } from "node:net";
 import { networkInterfaces } from "node:os";
-import { Duplex } from "node:stream";
+import { Duplex, PassThrough } from "node:stream";
 import { connect as connectTls } from "node:tls";
 import { afterEach, describe, expect, onTestFinished, test } from "vitest";
 import { makeCertificate } from "../../cli/local-cluster/certificate.ts";
@@ -118,6 +118,20 @@ describe("a replica's local proxy", () => {
     const seen = await (await fetch(`http://127.0.0.1:${port}/events`, { headers })).json();
     expect(seen).toMatchObject({ host: `127.0.0.1:${port}`, "x-launcher-secret": SECRET });
     expect(Object.keys(seen as object).filter((name) => name.startsWith("mf-"))).toEqual([]);
+  });
+
+  test("forwards a download's headers before its body has started", async () => {
+    const body = new PassThrough();
+    const router = await listening(
+      createServer((_, outgoing) => {
+        outgoing.flushHeaders();
+        body.pipe(outgoing);
+      }),
+    );
+    const port = await proxyTo(router);
+    const response = await fetch(`http://127.0.0.1:${port}/file`, { signal: AbortSignal.timeout(15_000) });
+    body.end("late");
+    expect(await response.text()).toBe("late");
   });
 
   test("forwards method, path, query, headers and body to the replica's path", async () => {
