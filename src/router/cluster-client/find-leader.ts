@@ -23,8 +23,8 @@ export interface LeaderHint {
    * the first such probe, and `at` is that of the latest.
    */
   cutOff?: { readonly since: number; readonly at: number } | undefined;
-  /** When a request last retried without knowing a leader. */
-  retriedAt?: number;
+  /** The last turn that a request has taken for a retry. */
+  lastTurn?: number;
 }
 
 export function knowLeader(hint: LeaderHint, leader: ReplicaName, term: number): void {

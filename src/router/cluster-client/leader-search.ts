@@ -3,9 +3,7 @@
  * leader-request.ts contains the loop that calls it.
  *
  * - If a follower redirects us to the leader, we call the leader.
- * - If a call fails, we try the next replica after a backoff.
- * - While no leader is known, the isolate's requests take turns to retry. Otherwise, their calls would keep the
- *   replicas too busy to elect one.
+ * - If a call fails, we try the next replica after a backoff, which is longer while many requests are retrying.
  * - If a read needs a damaged record, we call another replica immediately, even if it isn't the leader.
  * - If a response is overdue, we probe all replicas, and also send the request to any new leader. A resent
  *   command keeps its ID, so it is applied only once.
@@ -19,6 +17,7 @@ import type { Declined, ReplicaName } from "../../protocol/rpc.ts";
 import type { AttemptResult } from "./call.ts";
 import type { Found, LeaderHint } from "./find-leader.ts";
 import { overloaded, type Unanswered } from "./problems.ts";
+import { turnAfter } from "./turns.ts";
 
 const OVERDUE_SLACK_MS = 100;
 /**
@@ -116,8 +115,6 @@ export interface Search {
   readonly failures: number;
   /** When the backoff ends. */
   readonly retryAt: number;
-  /** Set if the backoff has ended, but another request had just retried. We check again after each probe. */
-  readonly awaitsTurn: boolean;
   readonly probe: {
     readonly at: number;
     readonly pause_ms: number;
@@ -161,7 +158,6 @@ export function newSearch({ rules, names, hint, now }: Situation, leaderStickine
     hops: 0,
     failures: 0,
     retryAt: NEVER,
-    awaitsTurn: false,
     probe: { at: now + pauseMs, pause_ms: pauseMs, isOpen: false, doubt: false },
     evidence: {},
   };
@@ -183,7 +179,7 @@ export function decide(search: Search, event: SearchEvent, situation: Situation)
   if (event.type === "probed") next = afterProbe(next, event.found, situation);
   if (next.end !== undefined) return next;
   if (now >= rules.deadline) return { ...next, end: exhausted(next, rules) };
-  if (now >= next.retryAt || next.awaitsTurn) next = retry({ ...next, hops: 0 }, situation);
+  if (now >= next.retryAt) next = call({ ...next, hops: 0 }, candidate(next, situation), situation);
   if (next.overloaded.includes(next.last.replica) && next.inFlight.length === 0)
     return { ...next, end: overloadedError(next, rules) };
   if (now < next.probe.at || next.probe.isOpen) return next;
@@ -198,7 +194,7 @@ export function decide(search: Search, event: SearchEvent, situation: Situation)
  */
 function call(search: Decision, replica: ReplicaName, { rules, now }: Situation): Decision {
   const { inFlight, probe, actions } = search;
-  const chosen = { ...search, retryAt: NEVER, awaitsTurn: false, last: { replica, term: search.hint.term } };
+  const chosen = { ...search, retryAt: NEVER, last: { replica, term: search.hint.term } };
   if (inFlight.includes(replica) || search.overloaded.includes(replica)) return chosen;
   if (search.failures > 0 && rules.deadline - now < LAST_CALL_MS) return chosen;
   return {
@@ -207,18 +203,6 @@ function call(search: Decision, replica: ReplicaName, { rules, now }: Situation)
     probe: inFlight.length === 0 ? { ...probe, at: now + probe.pause_ms } : probe,
     actions: [...actions, { type: "call", replica }],
   };
-}
-
-/** Calls the next replica, unless we need a leader, know none, and another request has just retried. */
-function retry(search: Decision, situation: Situation): Decision {
-  const { rules, wall } = situation;
-  const { hint } = search;
-  const replica = candidate(search, situation);
-  if (hint.leader !== undefined || rules.stale === true || rules.only === true)
-    return call(search, replica, situation);
-  if (Math.abs(wall - (hint.retriedAt ?? NEVER)) < BACKOFF_MS_MIN)
-    return { ...search, retryAt: NEVER, awaitsTurn: true };
-  return call({ ...search, hint: { ...hint, retriedAt: wall } }, replica, situation);
 }
 
 /**
@@ -237,13 +221,15 @@ function candidate({ hint, inFlight, last }: Decision, { rules, names }: Situati
  * Schedules a retry with exponential backoff and jitter, even if another attempt is still in flight. It also
  * triggers an immediate probe, so that we can call a new leader before the backoff expires.
  */
-function backOff(search: Decision, { now, jitter }: Situation): Decision {
+function backOff(search: Decision, { now, wall, jitter }: Situation): Decision {
   const factor = Math.min(BACKOFF_GROWTH ** search.failures, BACKOFF_FACTOR_MAX);
   const backoffMs = factor * (BACKOFF_MS_MIN + jitter * (BACKOFF_MS_MAX - BACKOFF_MS_MIN));
+  const lastTurn = turnAfter(search.hint.lastTurn, wall);
   return {
     ...withEvidence(search, { hasLeader: undefined }),
+    hint: { ...search.hint, lastTurn },
     failures: search.failures + 1,
-    retryAt: Math.min(search.retryAt, now + backoffMs),
+    retryAt: Math.min(search.retryAt, now + Math.max(backoffMs, lastTurn - wall)),
     probe: { ...search.probe, at: Math.min(search.probe.at, now) },
   };
 }

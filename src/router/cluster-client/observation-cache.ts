@@ -6,17 +6,14 @@
  *
  * A request never awaits another request's promise, because if that request is canceled, the runtime leaves
  * the promise pending forever. Instead it polls the cache, and sends the query itself if no result arrives
- * within the period. The more requests are waiting, the less often each one polls, because their timers would
- * otherwise use up the thread, which a replica may share.
+ * within the period.
  */
 import { sleep } from "../../runtime/timers.ts";
 import { isRecent } from "../util/recent.ts";
+import { turnAfter } from "./turns.ts";
 
 const PERIOD_MS = 1_000;
-const POLL_MS_MIN = 20;
-const POLL_MS_MAX = 1_000;
-/** The gap between the polls of two waiting requests. */
-const POLL_GAP_MS = 1;
+const POLL_MS = 20;
 
 export interface Observed<Value> {
   readonly value: Value;
@@ -28,16 +25,14 @@ interface CacheEntry {
   /** When the query was last sent. */
   began: number;
   newest?: Observed<unknown>;
-  /** The latest time that a waiting request has reserved for its next poll. */
-  pollAt?: number;
+  /** The last turn that a request has taken for a poll. */
+  lastTurn?: number;
 }
 
-/** Reserves the next free time to poll an entry, and returns how long that is from `now`. */
-function reservePoll(entry: CacheEntry, now: number): number {
-  const turnMs = (entry.pollAt ?? now) + POLL_GAP_MS - now;
-  const ms = Math.min(Math.max(turnMs, POLL_MS_MIN), POLL_MS_MAX);
-  entry.pollAt = now + ms;
-  return ms;
+/** Takes the next turn to poll an entry, and returns how long to wait for it. */
+function takeTurn(entry: CacheEntry, now: number): number {
+  entry.lastTurn = turnAfter(entry.lastTurn, now);
+  return Math.max(POLL_MS, entry.lastTurn - now);
 }
 
 export class ObservationCache {
@@ -88,7 +83,7 @@ export class ObservationCache {
         if (known.newest === undefined || known.newest.began < began) known.newest = observed;
         return observed;
       }
-      await sleep(pollMs ?? reservePoll(known, began));
+      await sleep(pollMs ?? takeTurn(known, began));
     }
   }
 }
