@@ -3,6 +3,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { encode } from "../../src/protocol/json-text.ts";
 import { startAttempt } from "../../src/router/cluster-client/call.ts";
 import { FORWARD_MS } from "../../src/router/cluster-client/cluster-client.ts";
+import { knowLeader } from "../../src/router/cluster-client/find-leader.ts";
 import { type ForwardCall, forward } from "../../src/router/cluster-client/leader-request.ts";
 import { ObservationCache } from "../../src/router/cluster-client/observation-cache.ts";
 import {
@@ -70,7 +71,7 @@ describe.each([
   ["reads", READ],
   ["long polls", LONG_POLL],
 ])("%s that wait for an election", (_, call) => {
-  it("take turns to retry if there are hundreds, and all reach the new leader", async () => {
+  it("spread out their retries if there are hundreds, and all reach the new leader", async () => {
     const fake = electing();
     const { outcomes, ms } = await forwardMany(fake, REQUESTS, call);
     expect(outcomes).toEqual(["answer"]);
@@ -117,9 +118,20 @@ it("hundreds of waiting writes all report why a replica can't take part", async 
   expect((await forwardMany(fake, REQUESTS)).outcomes).toEqual(["storage-lost"]);
 });
 
-it("waiting long polls don't delay a health check that shares their probe", async () => {
+it("a read moves on from an unreachable leader, even if writes keep being redirected to it", async () => {
+  const fake = fakeGroup("coordinator-1");
+  fake.behave("coordinator-1", (call) => {
+    setTimeout(() => knowLeader(fake.group.hint, "coordinator-1", 1), 1);
+    return broken(call);
+  });
+  fake.behave("coordinator-2", () => applied(1));
+  expect((await fake.forward(READ)).result).toMatchObject({ type: "answer" });
+  expect(fake.calls.map(({ replica }) => replica)).toEqual(["coordinator-1", "coordinator-2"]);
+});
+
+it("hundreds of health checks get their shared result promptly", async () => {
   const cache = new ObservationCache();
   const observe = () => new Promise((resolve) => setTimeout(resolve, 10, "found"));
-  for (let poll = 0; poll < REQUESTS; poll++) void cache.newerThan(0, "leader", observe, 1_000, 1_000);
-  expect(await timed(cache.get("leader", observe))).toEqual({ result: "found", ms: 20 });
+  const checks = Array.from({ length: REQUESTS }, () => cache.get("leader", observe));
+  expect(await timed(Promise.all(checks))).toEqual({ result: Array(REQUESTS).fill("found"), ms: 20 });
 });

@@ -23,8 +23,8 @@ export interface LeaderHint {
    * the first such probe, and `at` is that of the latest.
    */
   cutOff?: { readonly since: number; readonly at: number } | undefined;
-  /** The last turn that a request has taken for a retry. */
-  lastTurn?: number;
+  /** The time that a request last reserved for a retry. */
+  reservedAt?: number;
 }
 
 export function knowLeader(hint: LeaderHint, leader: ReplicaName, term: number): void {

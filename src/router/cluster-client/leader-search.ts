@@ -16,8 +16,8 @@ import { NODE_ID } from "../../api/constants.ts";
 import type { Declined, ReplicaName } from "../../protocol/rpc.ts";
 import type { AttemptResult } from "./call.ts";
 import type { Found, LeaderHint } from "./find-leader.ts";
+import { nextFreeTime } from "./pacing.ts";
 import { overloaded, type Unanswered } from "./problems.ts";
-import { turnAfter } from "./turns.ts";
 
 const OVERDUE_SLACK_MS = 100;
 /**
@@ -207,11 +207,12 @@ function call(search: Decision, replica: ReplicaName, { rules, now }: Situation)
 
 /**
  * Chooses the replica for a retry: the cached leader, or else the next replica in round-robin order that has
- * no call in flight.
+ * no call in flight. A read moves on from a leader that it couldn't reach, because a follower can serve it.
  */
-function candidate({ hint, inFlight, last }: Decision, { rules, names }: Situation): ReplicaName {
+function candidate({ hint, inFlight, last, evidence }: Decision, { rules, names }: Situation): ReplicaName {
   if (rules.only === true) return last.replica;
-  if (hint.leader !== undefined && !inFlight.includes(hint.leader)) return hint.leader;
+  const movesOn = !rules.writes && evidence.broken !== undefined && hint.leader === last.replica;
+  if (hint.leader !== undefined && !inFlight.includes(hint.leader) && !movesOn) return hint.leader;
   const after = names.indexOf(last.replica) + 1;
   const rotation = [...names.slice(after), ...names.slice(0, after)];
   return rotation.find((name) => !inFlight.includes(name)) ?? last.replica;
@@ -224,12 +225,12 @@ function candidate({ hint, inFlight, last }: Decision, { rules, names }: Situati
 function backOff(search: Decision, { now, wall, jitter }: Situation): Decision {
   const factor = Math.min(BACKOFF_GROWTH ** search.failures, BACKOFF_FACTOR_MAX);
   const backoffMs = factor * (BACKOFF_MS_MIN + jitter * (BACKOFF_MS_MAX - BACKOFF_MS_MIN));
-  const lastTurn = turnAfter(search.hint.lastTurn, wall);
+  const reservedAt = nextFreeTime(search.hint.reservedAt, wall);
   return {
     ...withEvidence(search, { hasLeader: undefined }),
-    hint: { ...search.hint, lastTurn },
+    hint: { ...search.hint, reservedAt },
     failures: search.failures + 1,
-    retryAt: Math.min(search.retryAt, now + Math.max(backoffMs, lastTurn - wall)),
+    retryAt: Math.min(search.retryAt, now + Math.max(backoffMs, reservedAt - wall)),
     probe: { ...search.probe, at: Math.min(search.probe.at, now) },
   };
 }

@@ -10,7 +10,7 @@
  */
 import { sleep } from "../../runtime/timers.ts";
 import { isRecent } from "../util/recent.ts";
-import { turnAfter } from "./turns.ts";
+import { nextFreeTime } from "./pacing.ts";
 
 const PERIOD_MS = 1_000;
 const POLL_MS = 20;
@@ -25,14 +25,14 @@ interface CacheEntry {
   /** When the query was last sent. */
   began: number;
   newest?: Observed<unknown>;
-  /** The last turn that a request has taken for a poll. */
-  lastTurn?: number;
+  /** The time that a request last reserved for a poll. */
+  reservedAt?: number;
 }
 
-/** Takes the next turn to poll an entry, and returns how long to wait for it. */
-function takeTurn(entry: CacheEntry, now: number): number {
-  entry.lastTurn = turnAfter(entry.lastTurn, now);
-  return Math.max(POLL_MS, entry.lastTurn - now);
+/** Reserves the next free time to poll an entry, and returns how long to wait for it. */
+function reservePoll(entry: CacheEntry, now: number): number {
+  entry.reservedAt = nextFreeTime(entry.reservedAt, now);
+  return Math.max(POLL_MS, entry.reservedAt - now);
 }
 
 export class ObservationCache {
@@ -43,7 +43,7 @@ export class ObservationCache {
    * @param key The cache key. Keys are never evicted, so use only one per replica and query type.
    */
   async get<Value>(key: string, observe: () => Promise<Value>, periodMs = PERIOD_MS): Promise<Value> {
-    return (await this.newerThan(Number.NEGATIVE_INFINITY, key, observe, periodMs)).value;
+    return (await this.newerThan(Number.NEGATIVE_INFINITY, key, observe, periodMs, POLL_MS)).value;
   }
 
   /** Returns true at most once per period. Use it to rate-limit calls whose result isn't needed. */
@@ -56,7 +56,7 @@ export class ObservationCache {
   /**
    * Like {@link get}, but only accepts the result of a query that was sent after `seen`.
    *
-   * @param pollMs How often to poll for another request's result. By default, the waiting requests take turns.
+   * @param pollMs How often to poll for another request's result. By default, that depends on how many are waiting.
    */
   async newerThan<Value>(
     seen: number,
@@ -83,7 +83,7 @@ export class ObservationCache {
         if (known.newest === undefined || known.newest.began < began) known.newest = observed;
         return observed;
       }
-      await sleep(pollMs ?? takeTurn(known, began));
+      await sleep(pollMs ?? reservePoll(known, began));
     }
   }
 }

@@ -4,10 +4,10 @@
  */
 
 const GAP_MS = 2;
-/** No turn is further away than this, so that every request gets several before its deadline. */
+/** The longest wait. It lets every request try each replica before its deadline. */
 const WAIT_MS_MAX = 1_000;
 
-/** Returns the time of the next free turn, given the last one that any request has taken. */
-export function turnAfter(last: number | undefined, now: number): number {
+/** Returns when a request may go next, given the time that was last reserved by any request. */
+export function nextFreeTime(last: number | undefined, now: number): number {
   return Math.min(Math.max((last ?? 0) + GAP_MS, now), now + WAIT_MS_MAX);
 }
