@@ -36,7 +36,7 @@ test("when quorum is lost, acknowledged writes survive, rejected ones never appe
   const load = (async () => {
     while (!over) {
       writes.push(write(`Racing${writes.length}`));
-      // Slow down as writes pile up. At a fixed rate, they could overload a slow machine for good.
+      // Slow down as writes pile up. At a fixed rate, they could overload a slow machine permanently.
       await new Promise((resolve) => setTimeout(resolve, 5 + (writes.length - answered) / 2));
     }
   })();
