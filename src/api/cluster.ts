@@ -93,7 +93,6 @@ export const session = z
         "The token is stored in the cluster instead of in `TROIKA_TOKENS`, so it can change nothing without a quorum.",
       ),
     faults: z.boolean().describe("Faults can be injected, because `FAULTS=on` is set."),
-    file_extensions: z.boolean().optional().meta({ deprecated: true }),
     version: z.string(),
     request_id: z.string(),
   })

@@ -2,7 +2,6 @@
 import type { List, TaskView } from "../api/tasks.ts";
 import type { Channel } from "./channel.ts";
 import type { TaskFilter } from "./client.ts";
-import { ClientError } from "./errors.ts";
 import { json, query } from "./paths.ts";
 
 /** Fetches exactly one page, which may be empty even if more follow. */
@@ -11,12 +10,7 @@ export async function taskPage(
   { signal, retry_for_ms, ...filter }: TaskFilter,
 ): Promise<List<TaskView>> {
   const path = `/api/v1/tasks${query(filter)}`;
-  const page = await json<List<TaskView> & { readonly file?: string }>(
-    await channel({ method: "GET", path, expects: "items", signal, retry_for_ms }),
-  );
-  if (filter.file === undefined || page.file !== undefined) return page;
-  const message = "the cluster ignored the file filter, because it runs an older release: upgrade it";
-  throw new ClientError({ code: "upgrade-pending", status: 0, message, retryable: false });
+  return json<List<TaskView>>(await channel({ method: "GET", path, expects: "items", signal, retry_for_ms }));
 }
 
 /**

@@ -114,7 +114,7 @@ describe.skipIf(browserMissing() !== undefined)("results on the dashboard", () =
       .getByLabel("Contents of input.json")
       .fill('{\n "balances": [1, 12345678901234567891],\n "p": 7\n}');
     expect(await page.getByLabel("Value of p", { exact: true }).inputValue()).toBe("7");
-    const sent = page.waitForRequest("**/api/v1/tasks/pasted/strict");
+    const sent = page.waitForRequest("**/api/v1/tasks/pasted");
     await page.getByRole("button", { name: "Prove", exact: true }).click();
     expect((await sent).postDataJSON()).toEqual({
       input: { p: "7", balances: ["1", "12345678901234567891"] },

@@ -27,7 +27,7 @@ afterAll(() => cluster.stop());
 const path = (name: string): string => join(cluster.directory, name);
 const inputs = (count: number): object[] => Array.from({ length: count }, (_, nth) => recordedInput(nth));
 const KINDS = {
-  batch: /^POST \S+\/tasks\/batch(\/strict)?$/,
+  batch: /^POST \S+\/tasks\/batch$/,
   single: /^POST \S+\/tasks\/(?!batch)/,
   upload: /^PUT \S+\/parts\//,
   key: /file=verification_key/,

@@ -84,7 +84,7 @@ test("each new build is served under the same circuit name, and the saved state 
     tasks.submit("app", task),
     tasks.batch([{ circuit: "app", ...task }]),
     circuits.get("app"),
-    fetch(`${cluster.url}/api/v1/tasks/app/strict`, { method: "POST", body: JSON.stringify(task) }).then(
+    fetch(`${cluster.url}/api/v1/tasks/app`, { method: "POST", body: JSON.stringify(task) }).then(
       async (response) => Promise.reject(new Error(await response.text())),
     ),
   ];

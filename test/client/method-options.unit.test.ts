@@ -178,15 +178,3 @@ test("createClient takes its options as one object", () => {
   const create = main.createClient as Method;
   expect(() => create({ url: "http://localhost" }, { token: "t" })).toThrow("too many arguments");
 });
-
-test("every submission goes to a route on which the previous release rejects unknown fields", async () => {
-  fetch.mockClear();
-  await tasks.submit("c", { input: {} });
-  await tasks.submitMerkle({ leaves: ["1"] });
-  await tasks.batch([{ circuit: "c", input: {} }]);
-  expect(fetch.mock.calls.map(([url]) => String(url).split("/tasks/")[1])).toEqual([
-    "c/strict",
-    "merkle/strict",
-    "batch/strict",
-  ]);
-});

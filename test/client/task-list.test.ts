@@ -1,13 +1,13 @@
-/** Tests which searches follow empty pages, and that an ignored filter never looks like a result. */
+/** Tests which searches follow empty pages. */
 import { expect, test } from "vitest";
 import { createClient, type TaskFilter } from "../../src/client/index.ts";
 
 const TASK = { task_id: crypto.randomUUID(), status: "completed" };
 
 /** Lists tasks in a cluster that has two empty pages before its only match. */
-function list(filter: TaskFilter, echo: object = { file: filter.file }) {
+function list(filter: TaskFilter) {
   const pages = [{ items: [], next_cursor: "2" }, { items: [], next_cursor: "1" }, { items: [TASK] }];
-  const fetch = async () => Response.json({ ...pages.shift(), ...echo, request_id: "r" });
+  const fetch = async () => Response.json({ ...pages.shift(), request_id: "r" });
   return createClient({ url: "http://127.0.0.1:1", fetch }).tasks.list(filter);
 }
 
@@ -17,8 +17,4 @@ test.for([{ name: "n" }, { tag: "t" }, { file: "f" }])("a search by %o skips emp
 
 test("other searches return the first page", async () => {
   expect(await list({ status: "failed" })).toMatchObject({ items: [], next_cursor: "2" });
-});
-
-test("a page from a router that has ignored the file is rejected", async () => {
-  await expect(list({ file: "f" }, {})).rejects.toMatchObject({ code: "upgrade-pending" });
 });

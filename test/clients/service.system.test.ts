@@ -107,22 +107,13 @@ describe.skipIf(!hasToolchains)("the clients", () => {
       expect(await run({ do: "list", filter: { name: name.slice(1) } })).toEqual([]);
     });
 
-    each(
-      ALL,
-      "finds a file's tasks, unless an older router ignores that filter",
-      async ({ relays, run, ask }) => {
-        const hex = Buffer.from(randomUUID()).toString("hex");
-        const file = await run<StoredFile>({ do: "upload_bytes", hex });
-        const id = await run({ do: "submit_upload", circuit: "idle", file });
-        const list = { do: "list", filter: { file: file.file_id } } as const;
-        expect(await run(list)).toEqual([id]);
-        const body = JSON.stringify(await cluster.client.tasks.list({ limit: 2 }));
-        relays.fail(
-          faultSequence(LIST, { status: 200, headers: { "content-type": "application/json" }, body }),
-        );
-        expect((await ask(list)).error).toMatchObject({ code: "upgrade-pending", retryable: false });
-      },
-    );
+    each(ALL, "finds a file's tasks", async ({ run }) => {
+      const hex = Buffer.from(randomUUID()).toString("hex");
+      const file = await run<StoredFile>({ do: "upload_bytes", hex });
+      const id = await run({ do: "submit_upload", circuit: "idle", file });
+      const list = { do: "list", filter: { file: file.file_id } } as const;
+      expect(await run(list)).toEqual([id]);
+    });
 
     each(ALL, "rejects an empty filter instead of selecting every task", async ({ ask }) => {
       for (const name of ["tag", "name", "circuit", "worker_id", "status"])

@@ -24,7 +24,7 @@ const nameOf = async (response: unknown) => (await client.tasks.get(Object(respo
 test("every submission route accepts a name, which appears in tasks, lists and pipelines", async () => {
   const long = "😀".repeat(100);
   const parent = await post("block", { input: { n: 1 }, name: "<b>\u001b[2J größer.bin" });
-  const child = await post("block/strict", { after: { a: parent.task_id }, name: long });
+  const child = await post("block", { after: { a: parent.task_id }, name: long });
   const flat = await post("preimage", { preimage: ["1", "2"], name: "flat" });
   const batch = await post("batch", { items: [{ circuit: "block", input: { n: 2 }, name: "item" }] });
   expect([parent, child, flat, batch].flatMap(({ warnings }) => warnings ?? [])).toEqual([]);

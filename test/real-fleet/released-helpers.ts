@@ -25,10 +25,7 @@ async function underPool(
   check: (client: Client, circuit: string) => Promise<void>,
 ): Promise<void> {
   const home = newDirectory();
-  const entries = LANGUAGES.map((name) => [
-    name,
-    { run: [...commands[name], argument], job: "{job}", strict: true },
-  ]);
+  const entries = LANGUAGES.map((name) => [name, { run: [...commands[name], argument], job: "{job}" }]);
   const PROVERS_FILE = join(home, "provers.json");
   writeFileSync(PROVERS_FILE, JSON.stringify({ circuits: Object.fromEntries(entries) }));
   const cluster = await startCluster();

@@ -34,10 +34,7 @@ const newDirectory = () => removeOnExit(mkdtempSync(join(tmpdir(), "troika-relea
 
 function startPool(checkout: URL, url: string, circuit: string, run: readonly string[]) {
   const home = newDirectory();
-  writeFileSync(
-    join(home, "provers.json"),
-    JSON.stringify({ circuits: { [circuit]: { run, strict: true } } }),
-  );
+  writeFileSync(join(home, "provers.json"), JSON.stringify({ circuits: { [circuit]: { run } } }));
   const env = {
     PATH: process.env.PATH,
     HOME: home,

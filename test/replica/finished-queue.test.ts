@@ -2,7 +2,6 @@
 import { afterEach, expect, test } from "vitest";
 import type { FinishedMessage } from "../../src/api/finished-message.ts";
 import type { SubmitTask } from "../../src/state-machine/commands.ts";
-import { AUTOMATIC_RULES } from "../../src/state-machine/rules.ts";
 import { taskOf } from "../state-machine/machine.ts";
 import { Group, NAMES } from "./harness.ts";
 
@@ -244,28 +243,6 @@ test("without the binding, the cluster writes no additional entry, position or a
   expect(new Set(commands)).toEqual(new Set(["submit-task", "cancel-task"]));
   const count = (text: string) => disk.exec("SELECT 1 FROM live_0 WHERE instr(body, ?)", [text]).rows.length;
   expect([count("tasks_ended"), count("announced")]).toEqual([1, 0]);
-});
-
-test("an upgraded cluster says that it is waiting for finalize, and then sends everything", async () => {
-  await start({ SLEEP_AFTER_MS: "0" });
-  for (const name of NAMES) {
-    const query = `UPDATE state SET body = json_set(body, '$.rules', ${AUTOMATIC_RULES}) WHERE key = 'founding'`;
-    group.platform.instance(name).disk.exec(query, []);
-    await group.fault(name, "reset");
-    await group.time.pass(2_000);
-  }
-  expect(await warnings()).toContain("FINISHED Queue receives no messages until the upgrade is finalized");
-  for (const body of [
-    { type: "submit-task", task: taskOf({ task_id: "one" }) },
-    { type: "cancel-task", task_id: "one" },
-  ])
-    await group.time.outcome(group.propose({ ...body, v: AUTOMATIC_RULES }));
-  await group.time.pass(5_000);
-  expect([queue.calls, await stalledTasks()]).toEqual([0, 1]);
-
-  await group.time.outcome(group.call(group.leader, "/membership", { change: "finalize" }));
-  await group.time.pass(1_000);
-  expect([queue.ids, await warnings(), await stalledTasks()]).toEqual([["one"], "", 0]);
 });
 
 test("a task that fails leaves one line in the log, without its error's text", async () => {

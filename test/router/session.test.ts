@@ -32,7 +32,7 @@ async function session(env: RouterOptions["env"], headers: Record<string, string
 
 test.each(ROLES)("the session reports the token's name and its %s role", async (role) => {
   const shown = await session({ TROIKA_TOKENS }, { authorization: `Bearer ${role}` });
-  expect(shown).toEqual({ token: `a-${role}`, role, faults: false, version: VERSION, file_extensions: true });
+  expect(shown).toEqual({ token: `a-${role}`, role, faults: false, version: VERSION });
 });
 
 test("if no tokens are configured, the session omits the role and still reports whether fault injection is enabled", async () => {
@@ -40,7 +40,6 @@ test("if no tokens are configured, the session omits the role and still reports 
     token: "-",
     faults: true,
     version: VERSION,
-    file_extensions: true,
   });
 });
 

@@ -35,13 +35,16 @@ function clusterAt(rules: number) {
   return { calls, send };
 }
 
+function giveTagNewestRules() {
+  const { tag } = FILTER_RULES;
+  onTestFinished(() => void Object.assign(FILTER_RULES, { tag }));
+  Object.assign(FILTER_RULES, { tag: RULES_VERSION });
+}
+
 test.for(["list", "cancel", "retry", "delete"])(
   "%s rejects a new filter until the upgrade is finalized",
   async (action) => {
-    const { tag } = FILTER_RULES;
-    onTestFinished(() => void Object.assign(FILTER_RULES, { tag }));
-    Object.assign(FILTER_RULES, { tag: RULES_VERSION });
-
+    giveTagNewestRules();
     const { calls, send } = clusterAt(AUTOMATIC_RULES);
     expect(await send(action, { circuit: "merkle", tag: "a" })).toBe("upgrade-pending");
     if (action !== "list") expect(calls).not.toContain("read");
@@ -52,7 +55,14 @@ test.for(["list", "cancel", "retry", "delete"])(
 
 test("a list with every released filter needs no write, so that it works without a quorum", async () => {
   const { calls, send } = clusterAt(AUTOMATIC_RULES);
-  const names = { circuit: "merkle", worker_id: "w", tag: "a", name: "n", id: "019b" };
+  const names = {
+    circuit: "merkle",
+    worker_id: "w",
+    tag: "a",
+    name: "n",
+    id: "019b",
+    file: crypto.randomUUID(),
+  };
   const times = { created_before: "2027-03-01T00:00:00Z", created_after: "2027-01-01T00:00:00Z" };
   const states = { status: "pending", unmatched: "true", attempted: "true" };
   expect(await send("list", { ...names, ...times, ...states })).toBe(200);
@@ -60,7 +70,8 @@ test("a list with every released filter needs no write, so that it works without
 });
 
 test("a list with a new filter needs no write once the upgrade is finalized", async () => {
+  giveTagNewestRules();
   const { calls, send } = clusterAt(RULES_VERSION);
-  expect(await send("list", { file: crypto.randomUUID() })).toBe(200);
+  expect(await send("list", { tag: "a" })).toBe(200);
   expect(calls).toEqual(["read"]);
 });

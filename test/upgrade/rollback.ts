@@ -156,10 +156,7 @@ const restartHost = (name: string): Promise<void> => restart(name, "troika", ["s
 function restartPool(name: string): Promise<void> {
   const copy = ["/bin/sh", "-c", 'sleep 1; cp "$0/data" "$1"', "{files}", "{output}"];
   mkdirSync(join(root, name), { recursive: true });
-  writeFileSync(
-    join(root, name, "provers.json"),
-    JSON.stringify({ circuits: { copy: { run: copy, strict: true } } }),
-  );
+  writeFileSync(join(root, name, "provers.json"), JSON.stringify({ circuits: { copy: { run: copy } } }));
   const settings = {
     WORKER_ID: name,
     CONCURRENCY: "1",

@@ -1,8 +1,7 @@
 """Releases the holds on uploaded files that no task will use, so that private data doesn't linger.
 
-Each upload places a hold on its file, which a submission consumes. Releasing a hold by name is always safe. A cluster
-whose upgrade from 0.15.0 isn't finalized gives no names, and releasing one too many there could delete a file that
-another call is about to submit.
+Each upload places a hold on its file, which a submission consumes. Holds are released by name, which is
+safe even if a submission has already consumed them.
 """
 
 from collections.abc import Sequence
@@ -32,17 +31,10 @@ class Hold:
     Attributes:
         opening: The request that places the hold.
         opened: The response to `opening`, once it has succeeded.
-        is_in_doubt: Whether a submission with an unknown outcome may have consumed the hold.
     """
 
     opening: Call
     opened: dict[str, Any] | None = None
-    is_in_doubt: bool = False
-
-
-def name_in(opened: dict[str, Any]) -> dict[str, Any]:
-    """Returns the field that names an upload's hold in a request, if the cluster gave it a name."""
-    return {"hold": opened["hold"]} if opened.get("hold") else {}
 
 
 async def release(channel: Channel, holds: Sequence[Hold], cause: BaseException) -> None:
@@ -75,8 +67,9 @@ async def _release_all(channel: Channel, holds: Sequence[Hold], keep_ms: int, re
                 if opened is None and hold.opening.may_have_had_effect:
                     # Replay the request to learn the file's ID. Its idempotency key prevents a second hold.
                     opened = await channel.send(hold.opening, Backoff(retry_for))
-                if opened is None or (hold.is_in_doubt and not name_in(opened)):
+                # Releasing without a name could end another call's hold.
+                if opened is None or "hold" not in opened:
                     continue
-                body = encode({"keep_ms": keep_ms, **name_in(opened)})
+                body = encode({"keep_ms": keep_ms, "hold": opened["hold"]})
                 call = Call("POST", f"/api/v1/files/{opened['file_id']}/release", read_no_content, body)
                 await channel.send(call, Backoff(retry_for))

@@ -1,6 +1,5 @@
 /** The metric and the warning for a `FINISHED` Queue that isn't receiving its messages. */
 import type { Configuration } from "../../config/configuration.ts";
-import { RULE } from "../../state-machine/rules.ts";
 import { gauge } from "../../telemetry/prometheus.ts";
 import type { Engine } from "../engine.ts";
 
@@ -9,15 +8,11 @@ const FAILURES_MIN = 5;
 
 /** Returns why messages can't be sent, or undefined if they can, or if the Worker has no such Queue. */
 export function finishedQueueWarning(
-  { stateMachine, allowedRules }: Engine,
+  { stateMachine }: Engine,
   { finished_queue }: Configuration,
 ): string | undefined {
   if (finished_queue === undefined) return undefined;
   const { waiting, record } = stateMachine.announcements;
-  // A new cluster switches to its newest version with its first command, and has nothing to send until then.
-  const rules = waiting === 0 ? allowedRules : stateMachine.rules;
-  if (rules < RULE.announcesTasks)
-    return "the FINISHED Queue receives no messages until the upgrade is finalized: run `troika cluster finalize`";
   if (waiting === 0 || record?.failures === undefined || record.failures.count < FAILURES_MIN)
     return undefined;
   return `sending to the FINISHED Queue keeps failing (${record.failures.error}), so your application isn't told about finished tasks: see docs/workers.md#if-messages-stop`;

@@ -66,13 +66,12 @@ export function filesPage(
   const from = cursor ?? (descending ? AFTER_ALL_IDS : "");
   const ids = state.keys("files", from, READ_MAX + 1, descending);
   const items: FileView[] = [];
-  const page = { items, ...(descending && { descending }) };
   for (const [at, fileId] of ids.entries()) {
     const file = managedBy(state, fileId, by);
     const isWanted = file !== undefined && (sha256 ?? file.sha256) === file.sha256;
     if (at === READ_MAX || (isWanted && items.length === limit))
-      return { ...page, next_cursor: ids[at - 1] ?? from };
+      return { items, next_cursor: ids[at - 1] ?? from };
     if (isWanted) items.push(viewOf(state, file, by));
   }
-  return page;
+  return { items };
 }

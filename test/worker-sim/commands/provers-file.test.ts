@@ -55,7 +55,6 @@ test.each([
   [{ circuits: { a: { run: ["x"], done: "ok" } } }, '"done", which requires "job"'],
   [{ circuits: { a: { run: ["x", "{witness}"], job: "prove" } } }, 'Move it to "job"'],
   [{ circuits: { a: { run: ["x"], job: "one\ntwo" } } }, "must be one line"],
-  [{ circuits: { a: { run: ["x"], strict: false } } }, "circuits.a.strict can't be turned off. Remove it"],
   [{ circuits: { merkle: { run: ["x"] } } }, "merkle is a built-in circuit"],
   [
     { circuits: { a: { run: ["x"], gpus: [0] }, b: { run: ["x"], gpus: [0, 1] } } },
@@ -64,11 +63,6 @@ test.each([
 ])("rejects %j", (content, sentence) => {
   expect(() => read(content)).toThrow(sentence);
   expect(() => read(content)).toThrow(`PROVERS_FILE is "${path}", but `);
-});
-
-test("a job entry is accepted with or without strict", () => {
-  const entry = { run: ["x"], job: "{job}" };
-  expect(read({ circuits: { a: entry, b: { ...entry, strict: true } } }).groups).toHaveLength(2);
 });
 
 test("rejects a missing file", () => {

@@ -1,8 +1,7 @@
 //! Releases the holds on uploaded files that no task will use, so that private data doesn't linger.
 //!
-//! Each upload places a hold on its file, which a submission consumes. Releasing a hold by name is always safe. A
-//! cluster whose upgrade from 0.15.0 isn't finalized gives no names, and releasing one too many there could delete a
-//! file that another call is about to submit.
+//! Each upload places a hold on its file, which a submission consumes. Holds are released by name, which is
+//! safe even if a submission has already consumed them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -39,8 +38,6 @@ pub(super) struct Placed {
 #[derive(Default)]
 pub(super) struct Item {
     pub holds: Vec<Hold>,
-    /// Whether a submission with an unknown outcome may have consumed the holds.
-    pub is_in_doubt: bool,
     cause: Cause,
 }
 
@@ -114,8 +111,7 @@ impl Channel {
         }
     }
 
-    /// Releases a hold, unless it has no name and may have been consumed. The cluster keeps the contents for a while in
-    /// case the caller retries.
+    /// Releases a hold. The cluster keeps the contents for a while in case the caller retries.
     async fn release_one(&self, item: &Item, hold: &Hold) -> Result<(), Error> {
         let keep_ms = if item.cause == Cause::Rejected { CORRECTION_MS } else { RESUMPTION_MS };
         let retry_for = if item.cause == Cause::Outage { Duration::ZERO } else { self.retry_for };
@@ -124,9 +120,8 @@ impl Channel {
             // Replay the request to learn the file's ID. Its idempotency key prevents a second hold.
             None => self.json_within(&hold.opening, retry_for).await?,
         };
-        if item.is_in_doubt && name.is_none() {
-            return Ok(());
-        }
+        // Releasing without a name could end another call's hold.
+        let Some(name) = name else { return Ok(()) };
         let body = json!({ "keep_ms": keep_ms, "hold": name }).to_string();
         let call = Call::post(format!("/api/v1/files/{file_id}/release"), body, Expected::NoContent);
         self.send(&call, retry_for).await?;
