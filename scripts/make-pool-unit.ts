@@ -7,8 +7,7 @@ export const POOL_UNIT = `# A pool that lets running proofs finish when you stop
 # - A user named troika: sudo useradd --system troika
 # - The release archive, or the npm package troika-pool or troika in /opt/troika. If both are present, the npm package runs.
 # - Settings in /etc/troika/pool.env, as in the example next to this file. If the cluster has its own CA, point
-#   NODE_EXTRA_CA_CERTS to a copy of ca.pem. On Node 20, also add any proxy or registry settings, because the first
-#   start downloads Node 24.
+#   NODE_EXTRA_CA_CERTS to a copy of ca.pem.
 # - A copy of the token that the service user can read. Reinstall it whenever you rotate the token:
 #   sudo install -D -o troika -m 600 token /etc/troika/token
 ${poolUnit({

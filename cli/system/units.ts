@@ -43,7 +43,7 @@ export function hostUnit(name: string, service: Service, linkTarget?: string): s
     `Troika ${name}`,
     service,
     `${state}
-# Holds the Node version that Troika downloads if the system's is too old.
+# Gives the service a writable home directory.
 CacheDirectory=troika
 Environment=HOME=/var/cache/troika
 Restart=always

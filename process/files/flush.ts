@@ -4,7 +4,7 @@ import { promisify } from "node:util";
 
 /**
  * Use this instead of `file.sync()`, which Yarn's Plug'n'Play doesn't implement. We call `fsync` only there,
- * because Node 20's permission model forbids it.
+ * because Node's permission model forbids it.
  */
 export function flushHandle(file: FileHandle): Promise<void> {
   return process.versions.pnp ? promisify(fsync)(file.fd) : file.sync();

@@ -2,7 +2,7 @@ import { type OpenFile, requireNodeModule } from "./node-files.ts";
 
 /**
  * Syncs an open file to disk. Yarn's Plug'n'Play doesn't implement `file.sync()`. We use `fsync` only there,
- * because Node 20's permission model forbids it.
+ * because Node's permission model forbids it.
  */
 export async function flushHandle(file: Pick<OpenFile, "fd" | "sync">): Promise<void> {
   if (!Object(globalThis).process.versions.pnp) return file.sync();

@@ -25,7 +25,7 @@ export async function dashboardFiles(): Promise<Readonly<Record<string, string>>
     write: false,
     minify: true,
     format: "esm",
-    target: ["chrome123", "firefox121", "safari17.5"],
+    target: ["chrome140", "firefox135", "safari18.4"],
     jsx: "automatic",
     jsxImportSource: "preact",
     define: { VERSION: JSON.stringify(manifest.version) },

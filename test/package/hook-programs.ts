@@ -1,6 +1,6 @@
 /**
  * Programs for the tests of the snarkjs hook. Each one calls every installed version of snarkjs with every
- * protocol, so a single process covers all the combinations of one Node version and one module style.
+ * protocol, so a single process covers all the combinations of one module style.
  */
 
 export interface Call {

@@ -1,6 +1,4 @@
-/**
- * Tests `troika-pool`, installed on its own in an empty directory and started with the oldest supported Node.
- */
+/** Tests `troika-pool`, installed on its own in an empty directory. */
 import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -18,8 +16,7 @@ vi.setConfig({ testTimeout: 200_000, hookTimeout: 400_000 });
 
 const CIRCUIT = join(ROOT, "test/circuits/made/bn128/mul");
 const REQUIRED_MODULES = join(ROOT, "test/worker-sim/required-modules.cjs");
-const NODE_20 = `node-${process.platform}-${process.arch}@20.19.0`;
-const POOL = 'PATH="$HOME/old node/node_modules/.bin:$PATH" exec node_modules/.bin/troika-pool';
+const POOL = "exec node_modules/.bin/troika-pool";
 
 const user = new User();
 const machine = user.folder("rented machine");
@@ -28,10 +25,6 @@ let cluster: TestCluster;
 beforeAll(async () => {
   copyPackedPool(machine.path);
   await machine.run(installCommandOf("deploy/pool/Dockerfile"));
-  const node = user.folder("old node");
-  expect(await node.run(`npm install --silent ${NODE_20} && node_modules/.bin/node --version`)).toBe(
-    "v20.19.0\n",
-  );
   machine.write(
     "provers.json",
     JSON.stringify({ circuits: { copy: { run: ["cp", "{input}", "{output}"] } } }),
@@ -98,7 +91,7 @@ test("the bundled systemd unit starts the pool", async () => {
     "utf8",
   );
   const [, command] = /^ExecStart=(.*)/m.exec(unit) ?? [];
-  const path = `${machine.path}/node_modules/.bin:$HOME/old node/node_modules/.bin:/usr/bin:/bin`;
+  const path = `${machine.path}/node_modules/.bin:$PATH`;
   const pool = machine.start(
     `export PATH="${path}" TROIKA_URL=${cluster.url} CONCURRENCY=1; exec ${command}`,
   );

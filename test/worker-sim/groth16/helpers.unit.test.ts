@@ -209,12 +209,12 @@ test("data that one witness leaves in a thread's memory doesn't affect the next 
 test("AVX2 is used only on x64 processors that have it, and with a tested version of Node", () => {
   const machine = {
     arch: "x64",
-    node_version: "24.21.0",
+    node_version: "26.5.0",
     cpuinfo: "model\t: 1\nflags\t\t: fma avx avx2 bmi2\n",
   };
   const others = [
     { arch: "arm64" },
-    { node_version: "22.18.0" },
+    { node_version: "24.21.0" },
     { node_version: "25.0.0" },
     { node_version: "27.0.0" },
     { cpuinfo: "flags\t\t: fma avx bmi2\n" },

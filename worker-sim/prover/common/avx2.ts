@@ -8,7 +8,7 @@
 import { readFileSync } from "node:fs";
 import { setFlagsFromString } from "node:v8";
 
-const TESTED_NODE_MAJORS = [24, 26];
+const TESTED_NODE_MAJORS = [26];
 
 export interface Machine {
   readonly arch: string;
