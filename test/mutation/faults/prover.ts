@@ -39,14 +39,6 @@ export const prover: readonly Mutation[] = [
     ),
   },
   {
-    id: "derived-on-bls12381",
-    fault: "a key on BLS12-381 gets points that are derived with the arithmetic of BN254",
-    file: `${BUILT_IN}/key-cache.ts`,
-    before: "key?.header.verifying_key.curve === DERIVATION_CURVE",
-    after: "key !== undefined",
-    killer: test(SWITCHES, "a key on BLS12-381 never switches to derived points"),
-  },
-  {
     id: "blinding-without-u",
     fault: "a proof shows its unblinded point A",
     file: `${GROTH16}/blinding.ts`,

@@ -3,14 +3,21 @@
 // against the key cache. The later ones prove on real threads.
 
 import { existsSync, readFileSync, rmSync } from "node:fs";
+import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, onTestFinished, test, vi } from "vitest";
 import type { DerivedStore } from "../../../worker-sim/artifacts/derived-store.ts";
 import { ProverError } from "../../../worker-sim/failures/prover-error.ts";
 import { type Demand, Machine } from "../../../worker-sim/machine/admission-control.ts";
-import { encodeDerived, readDerived } from "../../../worker-sim/prover/built-in/derived-file.ts";
+import { assertValid } from "../../../worker-sim/prover/built-in/checked.ts";
+import {
+  DERIVED_FORMAT,
+  encodeDerived,
+  readDerived,
+} from "../../../worker-sim/prover/built-in/derived-file.ts";
 import { hasDerivedPoints, KeyCache } from "../../../worker-sim/prover/built-in/key-cache.ts";
-import { loadWitness } from "../../../worker-sim/prover/common/reading.ts";
+import { type LoadedKey, proveUnchecked } from "../../../worker-sim/prover/built-in/protocols.ts";
+import { loadWitness, publicSignalsOf } from "../../../worker-sim/prover/common/reading.ts";
 import { createDispatcher } from "../../../worker-sim/prover/dispatch/dispatch.ts";
 import { startThreads } from "../../../worker-sim/prover/dispatch/threads.ts";
 import { readProvingKey } from "../../../worker-sim/prover/files/binary-files.ts";
@@ -329,7 +336,7 @@ test("the memory estimates cover both the derived points and the proofs that use
   );
   const { demand } = await estimateOf({ zkey }, { rapidsnark: false, built_in: true });
   expect(bytes).toBeLessThan(demand.bytes);
-  const expected = { bytes: costs.read.bytes, is_shifted: key.rows.is_shifted };
+  const expected = { curve: "bn128", bytes: costs.read.bytes, is_shifted: key.rows.is_shifted } as const;
   expect(await readDerived(withFile().pathOf(zkey), expected)).toEqual(derived);
 });
 
@@ -441,22 +448,44 @@ test("points aren't derived again after they have produced an invalid proof", as
   expect(starts()).toBe(1);
 }, 600_000);
 
-test("a key on BLS12-381 never switches to derived points", async () => {
-  const other = circuitFiles("shapes", { protocol: "groth16", curve: "bls12381" }).zkey;
-  const header = await readProvingKey(other);
-  const pathFor = vi.fn(() => undefined);
-  const keys = new KeyCache(() => Infinity, { store: { pathFor, save: async () => false } });
+test("a key on BLS12-381 switches to derived points, within its estimate, and its proofs stay valid", async () => {
+  const scheme = { protocol: "groth16", curve: "bls12381" } as const;
+  const other = circuitFiles("shapes", scheme);
+  const plain = await loadKey(other.zkey, await readProvingKey(other.zkey));
+  const points = derive(plain);
+  const bytes = Object.values(points).reduce(
+    (sum, { points, indexes }) => sum + points.byteLength + indexes.byteLength,
+    0,
+  );
+  expect(derivationCosts(plain).read.bytes).toBe(bytes);
+  const disk = storeIn(directory);
+  disk.put(other.zkey, points);
+  const keys = new KeyCache(() => Infinity, { store: disk.store });
   onTestFinished(() => keys.close());
-  const lookups: number[] = [];
-  // Apart from its header, the key is the one that does switch.
-  for (const [path, loaded] of Object.entries({
-    [other]: { ...key, header: { ...key.header, verifying_key: header.verifying_key } },
-    [zkey]: key,
-  })) {
-    await keys.load(await keys.begin(path), async () => loaded);
-    for (let i = 0; i < 10; i++)
-      keys.countOnDomain(path, { circuit: "bits", msm_sizes: msmSizes, domain_sizes: counted.domain_sizes });
-    lookups.push(pathFor.mock.calls.length);
-  }
-  expect(lookups).toEqual([0, 1]);
+  const use = await keys.begin(other.zkey);
+  const load = async () => (await keys.load(use, async () => plain)) ?? expect.unreachable();
+  await load();
+  keys.countOnDomain(other.zkey, { circuit: "shapes", msm_sizes: [], domain_sizes: { U: 0, Q: 0 } });
+  await expect.poll(() => load().then(hasDerivedPoints), SLOW).toBe(true);
+  const switched = await load();
+  expect(switched.bases).toMatchObject(points);
+  await expectValidProof(switched, other);
 });
+
+test("the points that 0.17.0 cached still give a valid proof", async () => {
+  const shapes = circuitFiles("shapes");
+  const plain = await loadKey(shapes.zkey, await readProvingKey(shapes.zkey));
+  // A pool looks only for files of its own format. If that changes, it derives the points again.
+  const file = join(import.meta.dirname, `shapes.derived-${DERIVED_FORMAT}`);
+  const expected = { ...derivationCosts(plain).read, ...plain.rows, curve: "bn128" } as const;
+  const bases = { ...plain.bases, ...(await readDerived(file, expected)) };
+  await expectValidProof({ ...plain, bases }, shapes);
+});
+
+async function expectValidProof(loaded: LoadedKey, shapes: typeof files): Promise<void> {
+  const { file } = await witnessOf({ ...job, input: CIRCUITS.shapes.input, files: shapes });
+  const values = await loadWitness(file, loaded.header);
+  const { proof } = proveUnchecked(loaded, values, { cores: () => 1, offer() {} });
+  const made = { proof, public_inputs: publicSignalsOf(values, loaded.header.verifying_key.nPublic) };
+  expect(() => assertValid("shapes", loaded.header, made)).not.toThrow();
+}

@@ -9,8 +9,9 @@
 import { createHash } from "node:crypto";
 import { type FileHandle, open } from "node:fs/promises";
 import { basename } from "node:path";
-import { DERIVATION_CURVE, pointDoubles } from "../common/curve-parameters.ts";
+import { pointDoubles } from "../common/curve-parameters.ts";
 import type { Bases } from "../common/msm.ts";
+import type { CurveName } from "../files/binary-files.ts";
 import type { DerivedBases } from "../groth16/key.ts";
 
 /**
@@ -20,14 +21,17 @@ import type { DerivedBases } from "../groth16/key.ts";
 export const DERIVED_FORMAT = 1;
 /** The file is hashed in chunks of this size, so that the main thread can keep sending heartbeats. */
 const PIECE_BYTES = 2 ** 20;
-const [HEAD_BYTES, HASH_BYTES] = [12, 32];
-const [COORDINATES_BYTES, INDEX_BYTES] = [8 * pointDoubles(DERIVATION_CURVE, 1), 4];
+const [HEAD_BYTES, HASH_BYTES, INDEX_BYTES] = [12, 32, 4];
+const coordinatesBytes = (curve: CurveName): number => 8 * pointDoubles(curve, 1);
 
 export class DamagedFile extends Error {}
 
 const listOf = ({ U, Q, K }: DerivedBases): readonly Bases[] => (K === undefined ? [U, Q] : [U, Q, K]);
-const sizeOf = (counts: Uint32Array): number =>
-  counts.reduce((sum, count) => sum + count * (COORDINATES_BYTES + INDEX_BYTES), HEAD_BYTES + HASH_BYTES);
+const sizeOf = (curve: CurveName, counts: Uint32Array): number =>
+  counts.reduce(
+    (sum, count) => sum + count * (coordinatesBytes(curve) + INDEX_BYTES),
+    HEAD_BYTES + HASH_BYTES,
+  );
 
 function* piecesOf(arrays: readonly ArrayBufferView[]): Generator<Uint8Array> {
   for (const { buffer, byteOffset, byteLength } of arrays) {
@@ -55,7 +59,7 @@ export function encodeDerived(
     }
     yield hash.digest();
   }
-  return { bytes: sizeOf(counts), content: content() };
+  return { bytes: sizeOf(derived.U.curve, counts), content: content() };
 }
 
 async function fill(file: FileHandle, piece: Uint8Array, position: number): Promise<void> {
@@ -66,10 +70,10 @@ async function fill(file: FileHandle, piece: Uint8Array, position: number): Prom
   }
 }
 
-const emptyBases = (count = 0): Bases => ({
-  curve: DERIVATION_CURVE,
+const emptyBases = (curve: CurveName, count = 0): Bases => ({
+  curve,
   degree: 1,
-  points: new Float64Array(new SharedArrayBuffer(count * COORDINATES_BYTES)),
+  points: new Float64Array(new SharedArrayBuffer(count * coordinatesBytes(curve))),
   indexes: new Uint32Array(new SharedArrayBuffer(count * INDEX_BYTES)),
 });
 
@@ -81,18 +85,19 @@ const emptyBases = (count = 0): Bases => ({
  */
 export async function readDerived(
   path: string,
-  expected: { readonly bytes: number; readonly is_shifted: boolean },
+  expected: { readonly curve: CurveName; readonly bytes: number; readonly is_shifted: boolean },
   signal?: AbortSignal,
 ): Promise<DerivedBases> {
+  const { curve } = expected;
   const file = await open(path);
   try {
     const counts = new Uint32Array(HEAD_BYTES / 4);
     await fill(file, new Uint8Array(counts.buffer), 0);
-    const size = sizeOf(counts);
+    const size = sizeOf(curve, counts);
     if (size !== (await file.stat()).size || size > HEAD_BYTES + expected.bytes + HASH_BYTES)
       throw new DamagedFile("the file has the wrong size");
-    const K = expected.is_shifted ? { K: emptyBases(counts[2]) } : {};
-    const derived = { U: emptyBases(counts[0]), Q: emptyBases(counts[1]), ...K };
+    const K = expected.is_shifted ? { K: emptyBases(curve, counts[2]) } : {};
+    const derived = { U: emptyBases(curve, counts[0]), Q: emptyBases(curve, counts[1]), ...K };
     const hash = createHash("sha256").update(basename(path));
     let position = 0;
     for (const piece of piecesOf(arraysOf(counts, derived))) {

@@ -25,7 +25,6 @@ import {
   precomputationAdditions,
   windowsOf,
 } from "../common/costs.ts";
-import { DERIVATION_CURVE } from "../common/curve-parameters.ts";
 import type { Bases, Precomputation } from "../common/msm.ts";
 import type { DerivedBases } from "../groth16/key.ts";
 import { type Request, START_ADDITIONS, startHelper } from "./helpers.ts";
@@ -219,13 +218,12 @@ export class KeyCache {
   }
 
   /**
-   * Records how much work derived points would have saved in a Groth16 proof on BN254. Once the savings
-   * justify the cost, the points are derived or loaded from disk.
+   * Records how much work derived points would have saved in a Groth16 proof. Once the savings justify the
+   * cost, the points are derived or loaded from disk.
    */
   countOnDomain(path: string, counts: Counts): void {
     const key = this.#entries.get(path)?.key;
-    if (key?.header.verifying_key.curve === DERIVATION_CURVE && !("wires" in key))
-      this.#switches.count(path, key, counts);
+    if (key !== undefined && !("wires" in key)) this.#switches.count(path, key, counts);
   }
 
   /**

@@ -216,7 +216,8 @@ export class Switches {
     this.#jobs.set(path, job);
     // Always try the file first, because another pool on this machine may have written it since the last
     // proof.
-    let derived = await this.#read(path, { ...read, ...source.rows }, tally, signal);
+    const expected = { ...read, ...source.rows, curve: source.bases.H.curve };
+    let derived = await this.#read(path, expected, tally, signal);
     job.bytes = 0;
     const bytes = derive.bytes + THREAD_BYTES;
     const isWorthwhile = tally.savings >= START_ADDITIONS + derive.additions;

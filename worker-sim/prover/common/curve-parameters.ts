@@ -23,7 +23,16 @@ export interface CurveParameters {
   readonly bits: number;
   /** How long a point addition takes, relative to one on BN254. */
   readonly additionTime: number;
+  /**
+   * `beta` is a cube root of unity in the base field. The map (x, y) → (beta·x, y) multiplies a point of G1
+   * by a cube root of unity λ in the scalar field. (short, −long) and (long + short, short) are a basis of
+   * the pairs (k0, k1) with k0 + k1·λ = 0.
+   */
+  readonly endomorphism: Readonly<Record<"beta" | "short" | "long", bigint>>;
 }
+
+/** The parameters from which the BN and the BLS12 construction derive their primes. */
+const [BN, BLS] = [4_965_661_367_192_848_881n, -0xd201000000010000n];
 
 export const CURVES: Readonly<Record<CurveName, CurveParameters>> = {
   bn128: {
@@ -39,6 +48,11 @@ export const CURVES: Readonly<Record<CurveName, CurveParameters>> = {
     },
     bits: 255,
     additionTime: 1,
+    endomorphism: {
+      beta: 18n * BN ** 3n + 18n * BN ** 2n + 9n * BN + 1n,
+      short: 2n * BN + 1n,
+      long: 6n * BN ** 2n + 2n * BN,
+    },
   },
   bls12381: {
     Fp: Field(
@@ -49,16 +63,15 @@ export const CURVES: Readonly<Record<CurveName, CurveParameters>> = {
     b: { 1: [4n], 2: [4n, 4n] },
     bits: 256,
     additionTime: 2,
+    endomorphism: {
+      beta: -(BLS ** 5n) + 3n * BLS ** 4n - 3n * BLS ** 3n + BLS - 2n,
+      short: 1n,
+      long: BLS ** 2n - 1n,
+    },
   },
 };
 
 export const CURVE_NAMES = Object.keys(CURVES) as readonly CurveName[];
-
-/**
- * The only curve whose Groth16 keys get derived points (groth16/derivation.ts). point-scaling.ts depends on
- * its endomorphism.
- */
-export const DERIVATION_CURVE = "bn128" satisfies CurveName;
 
 /** Returns the number of doubles in a point in memory. */
 export const pointDoubles = (curve: CurveName, degree: Degree): number =>

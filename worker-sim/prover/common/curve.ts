@@ -9,7 +9,7 @@
 // have an odd order.
 
 import type { CurveName } from "../files/binary-files.ts";
-import { CURVES, DERIVATION_CURVE, type Degree } from "./curve-parameters.ts";
+import { CURVES, type Degree } from "./curve-parameters.ts";
 import { Field, PAIR_BYTES } from "./field.ts";
 import {
   type Address,
@@ -34,13 +34,6 @@ import { compileOnce } from "./shared-code.ts";
  */
 export const BATCH = 1_024;
 
-/**
- * The BN curve parameter, which determines the field modulus and the group order (Barreto and Naehrig 2005).
- */
-export const BN_PARAMETER = 4_965_661_367_192_848_881n;
-
-/** A cube root of unity in BN254's base field. */
-const BETA = 18n * BN_PARAMETER ** 3n + 18n * BN_PARAMETER ** 2n + 9n * BN_PARAMETER + 1n;
 /**
  * The size in bytes of four 32-bit addresses in an operand list. The SIMD code processes four points per
  * step.
@@ -263,15 +256,14 @@ function compileCurve(curve: CurveName): { readonly program: Program; readonly l
     field.multiply(spare, [[spare, field.constant(R ** 3n)]]);
     field.multiply(inverse, [[inverse, spare]]);
   });
-  if (curve === DERIVATION_CURVE)
-    field.generator.define("endomorphism", (listBytes) =>
-      field.generator.loop(0, listBytes, LIST_STEP, (offset) => {
-        const { point, firsts, seconds } = places;
-        field.gather(point, plus(seconds, offset), 2);
-        field.multiply(point, [[point, field.constant(BETA * R)]]);
-        field.scatter(point, plus(firsts, offset), 2);
-      }),
-    );
+  field.generator.define("endomorphism", (listBytes) =>
+    field.generator.loop(0, listBytes, LIST_STEP, (offset) => {
+      const { point, firsts, seconds } = places;
+      field.gather(point, plus(seconds, offset), 2);
+      field.multiply(point, [[point, field.constant(CURVES[curve].endomorphism.beta * R)]]);
+      field.scatter(point, plus(firsts, offset), 2);
+    }),
+  );
   // Both groups share these routines, because V8 inlines a call to WebAssembly only if it has a single
   // target.
   for (const name of ["copy", "copyNegated"]) {
@@ -414,7 +406,7 @@ export class Group {
 
   /**
    * For each i below `count`, writes the point (β·x, y) to `firsts[i]`, where (x, y) is the point of G1 at
-   * `seconds[i]` and β³ = 1. Only DERIVATION_CURVE has this routine.
+   * `seconds[i]` and β³ = 1.
    */
   applyEndomorphism(count: number): void {
     this.#routine("endomorphism")(4 * this.#pad(count));

@@ -1,63 +1,61 @@
-// Large, mutable lists of G1 points on DERIVATION_CURVE, with batched addition based on curve.ts.
+// Large, mutable lists of G1 points, with batched addition based on curve.ts.
 
+import type { CurveName } from "../files/binary-files.ts";
 import { groupOf } from "./buckets.ts";
-import { BATCH } from "./curve.ts";
-import { CURVES, DERIVATION_CURVE } from "./curve-parameters.ts";
+import { BATCH, type Group } from "./curve.ts";
+import { pointDoubles } from "./curve-parameters.ts";
 import { type Bases, sharedArray } from "./msm.ts";
-
-const LIMBS = CURVES[DERIVATION_CURVE].format.limbs;
-/** The number of doubles in one point. */
-export const POINT_DOUBLES = 2 * LIMBS;
-
-/**
- * Copies a point between two arrays, and negates it if `sign` is −1. `to` and `from` are indexes of doubles.
- */
-export function movePoint(
-  target: Float64Array,
-  to: number,
-  source: Float64Array,
-  from: number,
-  sign = 1,
-): void {
-  for (let i = 0; i < LIMBS; i++) {
-    target[to + i] = source[from + i] ?? 0;
-    target[to + LIMBS + i] = sign * (source[from + LIMBS + i] ?? 0);
-  }
-}
 
 /** A fixed-length list of G1 points, all of which start as the point at infinity. */
 export class PointList {
+  readonly curve: CurveName;
   readonly length: number;
+  /** The number of doubles in one point. */
+  readonly stride: number;
   readonly doubles: Float64Array;
   /** Holds 1 for each finite point, and 0 for each point at infinity, whose coordinates are meaningless. */
   readonly finite: Uint8Array;
 
-  constructor(length: number) {
+  constructor(curve: CurveName, length: number) {
+    this.curve = curve;
     this.length = length;
-    this.doubles = new Float64Array(length * POINT_DOUBLES);
+    this.stride = pointDoubles(curve, 1);
+    this.doubles = new Float64Array(length * this.stride);
     this.finite = new Uint8Array(length);
   }
 
   /** Creates a list from an MSM's points, placing each at the index of its scalar. */
-  static from({ points, indexes }: Bases, length: number): PointList {
-    const list = new PointList(length);
-    for (const [i, index] of indexes.entries()) list.set(index, points, i * POINT_DOUBLES);
+  static from({ curve, points, indexes }: Bases, length: number): PointList {
+    const list = new PointList(curve, length);
+    for (const [i, index] of indexes.entries()) list.set(index, points, i * list.stride);
     return list;
+  }
+
+  /**
+   * Copies a point of this list's curve between any two arrays, and negates it if `sign` is −1. `to` and
+   * `from` are indexes of doubles.
+   */
+  move(target: Float64Array, to: number, source: Float64Array, from: number, sign = 1): void {
+    const limbs = this.stride >> 1;
+    for (let i = 0; i < limbs; i++) {
+      target[to + i] = source[from + i] ?? 0;
+      target[to + limbs + i] = sign * (source[from + limbs + i] ?? 0);
+    }
   }
 
   /** Sets a point to the finite point at `source[from]`. */
   set(index: number, source: Float64Array, from: number): void {
-    movePoint(this.doubles, index * POINT_DOUBLES, source, from);
+    this.move(this.doubles, index * this.stride, source, from);
     this.finite[index] = 1;
   }
 
   copy(index: number, source: PointList, from: number): void {
-    this.set(index, source.doubles, from * POINT_DOUBLES);
+    this.set(index, source.doubles, from * this.stride);
     this.finite[index] = source.finite[from] ?? 0;
   }
 
   clone(): PointList {
-    const list = new PointList(this.length);
+    const list = new PointList(this.curve, this.length);
     list.doubles.set(this.doubles);
     list.finite.set(this.finite);
     return list;
@@ -72,14 +70,14 @@ export class PointList {
   toBases(isNeeded: (index: number) => boolean): Bases {
     const kept = this.finite.map((finite, index) => Number(finite === 1 && isNeeded(index)));
     const count = kept.reduce((sum, one) => sum + one, 0);
-    const points = sharedArray(Float64Array, count * POINT_DOUBLES);
+    const points = sharedArray(Float64Array, count * this.stride);
     const indexes = sharedArray(Uint32Array, count);
     for (let index = 0, i = 0; index < this.length; index++) {
       if (kept[index] === 0) continue;
-      movePoint(points, i * POINT_DOUBLES, this.doubles, index * POINT_DOUBLES);
+      this.move(points, i * this.stride, this.doubles, index * this.stride);
       indexes[i++] = index;
     }
-    return { curve: DERIVATION_CURVE, degree: 1, points, indexes };
+    return { curve: this.curve, degree: 1, points, indexes };
   }
 }
 
@@ -90,7 +88,7 @@ export class PointList {
  */
 export class PointSums {
   readonly #list: PointList;
-  readonly #group = groupOf(DERIVATION_CURVE, 1);
+  readonly #group: Group;
   /** For each queued addition, the index of its result. */
   readonly #targets = new Int32Array(BATCH);
   /**
@@ -103,6 +101,7 @@ export class PointSums {
 
   constructor(list: PointList) {
     this.#list = list;
+    this.#group = groupOf(list.curve, 1);
     this.#queued = new Uint8Array(list.length);
   }
 
@@ -119,18 +118,13 @@ export class PointSums {
   queue(to: number, first: number, other: PointList, second: number, sign: 1 | -1): void {
     const { doubles, firsts, seconds, signs, point_bytes } = this.#group;
     const list = this.#list;
+    const { stride } = list;
     const cell = this.#cellOf(this.#count);
     let operands = 0;
     if (list.finite[first] === 1)
-      movePoint(doubles, (cell >> 3) + POINT_DOUBLES * operands++, list.doubles, first * POINT_DOUBLES);
+      list.move(doubles, (cell >> 3) + stride * operands++, list.doubles, first * stride);
     if (other.finite[second] === 1)
-      movePoint(
-        doubles,
-        (cell >> 3) + POINT_DOUBLES * operands++,
-        other.doubles,
-        second * POINT_DOUBLES,
-        sign,
-      );
+      list.move(doubles, (cell >> 3) + stride * operands++, other.doubles, second * stride, sign);
     if (operands === 2) {
       firsts[this.#pairs] = cell;
       seconds[this.#pairs] = cell + point_bytes;

@@ -4,13 +4,18 @@
 // as k = k0 + k1·λ, into two 127-bit halves that share their doublings (Gallant, Lambert and Vanstone 2001).
 // Each half is written in width-5 non-adjacent form, whose digits are either 0, or odd and below 16 in
 // magnitude. The running time depends on the scalars, so they must be public.
+//
+// On BLS12-381, the curve has points outside G1, and we don't check a key for them. Such a point is the sum of
+// a point of G1 and one whose order divides the cofactor. Additions and the endomorphism keep these two parts
+// separate, so a product is on the curve and its part in G1 is right. Its other part is arbitrary, and makes
+// a proof fail verification unless it cancels.
 
+import type { CurveName } from "../files/binary-files.ts";
 import { groupOf } from "./buckets.ts";
-import { BATCH, BN_PARAMETER as X } from "./curve.ts";
-import { CURVES, DERIVATION_CURVE } from "./curve-parameters.ts";
-import { movePoint, POINT_DOUBLES, type PointList } from "./point-list.ts";
+import { BATCH, type Group } from "./curve.ts";
+import { CURVES } from "./curve-parameters.ts";
+import type { PointList } from "./point-list.ts";
 
-const { ORDER } = CURVES[DERIVATION_CURVE].Fr;
 const WIDTH = 5;
 /**
  * The number of odd multiples (1, 3, …, 15) in a point's lookup table. They are followed in the table by
@@ -19,27 +24,26 @@ const WIDTH = 5;
 const MULTIPLES = 2 ** (WIDTH - 2);
 /** Each half of a scalar is below 2^127, and its non-adjacent form can need one extra digit. */
 const DIGITS = 128;
-/** (SHORT, −LONG) and (LONG + SHORT, SHORT) are a basis of the pairs (k0, k1) with k0 + k1·λ = 0. */
-const [SHORT, LONG] = [2n * X + 1n, 6n * X * X + 2n * X];
 
 /**
- * Splits a scalar into (k0, k1) by subtracting the nearest point of the lattice above. For a scalar near 0 or
- * near the group order, k1 is 0.
+ * Splits a scalar into (k0, k1) by subtracting the nearest point of the endomorphism's lattice. For a scalar
+ * near 0 or near the group order, k1 is 0.
  */
-function halvesOf(scalar: bigint): readonly bigint[] {
+function halvesOf(curve: CurveName, scalar: bigint): readonly bigint[] {
+  const [{ ORDER }, { short, long }] = [CURVES[curve].Fr, CURVES[curve].endomorphism];
   const nearest = (factor: bigint) => (2n * scalar * factor + ORDER) / (2n * ORDER);
-  const [first, second] = [nearest(SHORT), nearest(LONG)];
-  return [scalar - first * SHORT - second * (LONG + SHORT), first * LONG - second * SHORT];
+  const [first, second] = [nearest(short), nearest(long)];
+  return [scalar - first * short - second * (long + short), first * long - second * short];
 }
 
 /**
  * Returns the interleaved digits of a scalar's two halves, least significant first. High-order zeros are
  * trimmed.
  */
-function digitsOf(scalar: bigint): Int8Array {
+function digitsOf(curve: CurveName, scalar: bigint): Int8Array {
   const digits = new Int8Array(2 * DIGITS);
   let length = 0;
-  for (const [half, value] of halvesOf(scalar).entries()) {
+  for (const [half, value] of halvesOf(curve, scalar).entries()) {
     const sign = value < 0n ? -1 : 1;
     const bits = (value < 0n ? -value : value).toString(2);
     const bitAt = (i: number) => (i < bits.length ? bits.charCodeAt(bits.length - 1 - i) & 1 : 0);
@@ -62,7 +66,7 @@ function digitsOf(scalar: bigint): Int8Array {
  */
 class Batch {
   readonly #list: PointList;
-  readonly #group = groupOf(DERIVATION_CURVE, 1);
+  readonly #group: Group;
   readonly #indexes = new Int32Array(BATCH);
   /** Row d contains digit d of each point's scalar. */
   readonly #digits = new Int8Array(2 * DIGITS * BATCH);
@@ -78,6 +82,7 @@ class Batch {
 
   constructor(list: PointList) {
     this.#list = list;
+    this.#group = groupOf(list.curve, 1);
   }
 
   push(index: number, digits: Int8Array): void {
@@ -100,7 +105,8 @@ class Batch {
       if (d & 1) this.#double();
       this.#addDigits(d);
     }
-    // No scalar is 0 and the group's order is prime, so every product is finite.
+    // No scalar is 0, so a product or a table entry can be infinite only if the point has no part in G1. The
+    // addition then leaves another such point in its place, which serves equally well.
     for (let i = 0; i < this.#count; i++)
       this.#list.set(this.#indexes[i] ?? 0, this.#group.doubles, this.#sumOf(i) >> 3);
     this.#digits.fill(0);
@@ -146,11 +152,11 @@ class Batch {
       return this.#takePairs();
     };
     for (let i = 0; i < count; i++)
-      movePoint(
+      this.#list.move(
         doubles,
         this.#entryOf(i, 0) >> 3,
         this.#list.doubles,
-        (this.#indexes[i] ?? 0) * POINT_DOUBLES,
+        (this.#indexes[i] ?? 0) * this.#list.stride,
       );
     // Temporarily use the running sum's entry to hold the doubled point.
     const twice = 2 * MULTIPLES;
@@ -182,7 +188,7 @@ class Batch {
       if (this.#finite[i] === 1) {
         this.#owners[this.#pairs] = i;
         this.#pair(this.#sumOf(i), entry, sign);
-      } else movePoint(doubles, this.#sumOf(i) >> 3, doubles, entry >> 3, sign);
+      } else this.#list.move(doubles, this.#sumOf(i) >> 3, doubles, entry >> 3, sign);
       this.#finite[i] = 1;
     }
     const pairs = this.#takePairs();
@@ -199,12 +205,12 @@ class Batch {
 export function scale(list: PointList, scalarOf: (index: number) => bigint): void {
   const batch = new Batch(list);
   // Cache the last scalar's digits, because long runs of points share the same scalar in an FFT.
-  let [latest, digits] = [1n, digitsOf(1n)];
+  let [latest, digits] = [1n, digitsOf(list.curve, 1n)];
   for (let index = 0; index < list.length; index++) {
     const scalar = scalarOf(index);
     if (scalar === 0n) list.finite[index] = 0;
     if (scalar === 1n || list.finite[index] === 0) continue;
-    if (scalar !== latest) [latest, digits] = [scalar, digitsOf(scalar)];
+    if (scalar !== latest) [latest, digits] = [scalar, digitsOf(list.curve, scalar)];
     batch.push(index, digits);
   }
   batch.flush();

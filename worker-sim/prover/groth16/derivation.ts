@@ -32,19 +32,20 @@
 //
 // U and Q take three FFTs of points, and K takes two more. domain-costs.ts estimates that work.
 
-import { CURVES, DERIVATION_CURVE } from "../common/curve-parameters.ts";
+import type { IField } from "@noble/curves/abstract/modular.js";
+import { CURVES, perCurve } from "../common/curve-parameters.ts";
 import { SCALAR_WORDS } from "../common/limbs.ts";
 import type { Bases } from "../common/msm.ts";
 import { PointList, PointSums } from "../common/point-list.ts";
 import { scale } from "../common/point-scaling.ts";
 import { bitReverse, log2, rootOfUnity } from "../common/roots.ts";
+import type { CurveName } from "../files/binary-files.ts";
 import type { DerivedBases } from "./key.ts";
 import { HAS_A, HAS_B, type RowCounts, rowKindsOf } from "./rows.ts";
 import { COEFFICIENT, CONSTRAINT, SIDE, SIGNAL, TERM_WORDS } from "./terms.ts";
 
-const { Fr } = CURVES[DERIVATION_CURVE];
 /** Removes the factor of 2^512 that a zkey applies to each stored coefficient. */
-const UNSCALE = Fr.inv(Fr.create(1n << 512n));
+const unscaleOf = perCurve((curve) => CURVES[curve].Fr.inv(CURVES[curve].Fr.create(1n << 512n)));
 const TERMS_PER_BATCH = 8_192;
 
 /** The parts of a key from which its points are derived. */
@@ -59,7 +60,7 @@ export interface DerivationSource {
  * Returns the function that gives first·base^k for any k below `count`. It keeps only two tables of about
  * √count numbers.
  */
-function powersOf(base: bigint, count: number, first = 1n): (k: number) => bigint {
+function powersOf(Fr: IField<bigint>, base: bigint, count: number, first = 1n): (k: number) => bigint {
   const bits = log2(count) >> 1;
   function table(start: bigint, step: bigint, length: number): bigint[] {
     const powers = [start];
@@ -97,8 +98,9 @@ function butterflies(points: PointList, half: number): void {
  * 1965).
  */
 function fft(points: PointList): void {
-  const powerOfRoot = powersOf(rootOfUnity(DERIVATION_CURVE, points.length), points.length);
-  for (let half = points.length >> 1; half >= 1; half >>= 1) {
+  const { curve, length } = points;
+  const powerOfRoot = powersOf(CURVES[curve].Fr, rootOfUnity(curve, length), length);
+  for (let half = length >> 1; half >= 1; half >>= 1) {
     twiddle(points, half, powerOfRoot);
     butterflies(points, half);
   }
@@ -106,17 +108,19 @@ function fft(points: PointList): void {
 
 /** Undoes `fft`, except that it leaves a factor n in the result (Gentleman and Sande 1966). */
 function inverseFft(points: PointList): void {
-  const powerOfRoot = powersOf(Fr.inv(rootOfUnity(DERIVATION_CURVE, points.length)), points.length);
-  for (let half = 1; half < points.length; half <<= 1) {
+  const { curve, length } = points;
+  const { Fr } = CURVES[curve];
+  const powerOfRoot = powersOf(Fr, Fr.inv(rootOfUnity(curve, length)), length);
+  for (let half = 1; half < length; half <<= 1) {
     butterflies(points, half);
     twiddle(points, half, powerOfRoot);
   }
 }
 
-function coefficientOf(terms: Uint32Array, at: number): bigint {
+function coefficientOf(curve: CurveName, terms: Uint32Array, at: number): bigint {
   const words = terms.subarray(at + COEFFICIENT, at + COEFFICIENT + SCALAR_WORDS);
   const stored = words.reduceRight((value, word) => (value << 32n) | BigInt(word), 0n);
-  return Fr.create(stored * UNSCALE);
+  return CURVES[curve].Fr.create(stored * unscaleOf(curve));
 }
 
 /**
@@ -131,14 +135,14 @@ function addTerms(
   terms: Uint32Array,
   targetOf: (at: number) => number | undefined,
 ): void {
-  const products = new PointList(TERMS_PER_BATCH);
+  const products = new PointList(source.curve, TERMS_PER_BATCH);
   for (let at = 0; at < terms.length;) {
     const chosen: { readonly to: number; readonly coefficient: bigint }[] = [];
     for (; at < terms.length && chosen.length < TERMS_PER_BATCH; at += TERM_WORDS) {
       const to = targetOf(at);
       if (to === undefined) continue;
       products.copy(chosen.length, source, terms[at + CONSTRAINT] ?? 0);
-      chosen.push({ to, coefficient: coefficientOf(terms, at) });
+      chosen.push({ to, coefficient: coefficientOf(source.curve, terms, at) });
     }
     scale(products, (i) => chosen[i]?.coefficient ?? 0n);
     const sums = new PointSums(target);
@@ -155,6 +159,7 @@ function addTerms(
 function deriveShiftedBases(source: DerivationSource, U: PointList, scratch: PointList): Bases {
   const { domain: n, witness_size } = source.header;
   const terms = new Uint32Array(source.terms);
+  const { Fr } = CURVES[U.curve];
   const overN = Fr.inv(BigInt(n));
   const V = scratch.clear();
   const isConstantOfA = (at: number) => terms[at + SIDE] === 0 && terms[at + SIGNAL] === 0;
@@ -173,12 +178,14 @@ function deriveShiftedBases(source: DerivationSource, U: PointList, scratch: Poi
  */
 export function derive(source: DerivationSource): DerivedBases {
   const n = source.header.domain;
+  const { curve } = source.bases.H;
+  const { Fr } = CURVES[curve];
   const kinds = rowKindsOf(new Uint32Array(source.terms), n);
   // Multiplying point k of the FFT by −2·g^k gives com(X^k). We also divide by n² here: once for the 1/n in
   // the definitions of U and Q, and once to normalize the inverse FFT.
   const monomials = PointList.from(source.bases.H, n);
   fft(monomials);
-  const factorOf = powersOf(rootOfUnity(DERIVATION_CURVE, 2 * n), n, Fr.div(Fr.neg(2n), BigInt(n) ** 2n));
+  const factorOf = powersOf(Fr, rootOfUnity(curve, 2 * n), n, Fr.div(Fr.neg(2n), BigInt(n) ** 2n));
   scale(monomials, (i) => factorOf(bitReverse(i, n)));
 
   const U = monomials.clone();

@@ -8,7 +8,7 @@
 //
 // Either way, the work has four stages: the evaluation of the constraints, and the three passes of fft.ts.
 
-import { CURVES, DERIVATION_CURVE, perCurve } from "../common/curve-parameters.ts";
+import { CURVES, perCurve } from "../common/curve-parameters.ts";
 import { Field } from "../common/field.ts";
 import { type Address, instantiate, plus } from "../common/generator.ts";
 import {
@@ -127,9 +127,11 @@ function compileQuotient(curve: CurveName) {
       [c, one, -1],
     ]);
   });
-  // Computes a·θB + b·θA, with a in `left` and b in `right`. These are residues from `unpack`, which have
-  // weight 2. On BLS12-381, the result would need another reduction before it could be packed.
-  if (curve === DERIVATION_CURVE) field.assertPackable(2 * 2 * FFT_WEIGHT_MAX);
+  // Computes a·θB + b·θA, with a in `left` and b in `right`. These come from `unpack`, whose unsigned limbs
+  // have weight 2. But only the values determine whether a product is packable. Ours are between 0 and p,
+  // because `pack` wrote them, so each counts as half of weight 1.
+  field.assertExact(2 * 2 * FFT_WEIGHT_MAX);
+  field.assertPackable(FFT_WEIGHT_MAX);
   field.generator.define("end on domain", (row) =>
     field.multiply(row, [
       [left, plus(row, V)],
