@@ -18,6 +18,7 @@ test.each([
   "cudaMalloc(&points, bytes) failed",
   "failed to allocate 34359738368 bytes",
   "cudaErrorMemoryAllocation",
+  "called `Result::unwrap()` on an `Err` value: AllocationFailed",
   "fatal error: runtime: out of memory",
 ])("%j on stderr means that the machine ran out of memory", (stderr) => {
   expect(blame("exit-101", stderr)).toEqual({ cause: "machine", lacks: "memory", retryable: true });
@@ -28,6 +29,19 @@ test.each([
   "RuntimeError: No CUDA GPUs are available",
   "DriverError(CUDA_ERROR_NO_DEVICE)",
   "there is no CUDA device",
+  "called `Result::unwrap()` on an `Err` value: InvalidDevice",
+  "Error 803: system has unsupported display driver / cuda driver combination",
+  "Failed to initialize NVML: Driver/library version mismatch",
+  "CUDA error: CUDA-capable device(s) is/are busy or unavailable",
+  "all CUDA-capable devices are busy or unavailable",
+  "CUDA error: invalid device ordinal",
+  "no kernel image is available for execution on the device",
+  "the provided PTX was compiled with an unsupported toolchain.",
+  "uncorrectable ECC error encountered",
+  "cudaErrorECCUncorrectable",
+  "cudaErrorInsufficientDriver",
+  "DriverError(CUDA_ERROR_NO_BINARY_FOR_GPU)",
+  "OSError: libcuda.so.1: cannot open shared object file: No such file or directory",
   "write: No space left on device",
 ])("%j on stderr is a machine fault unrelated to memory", (stderr) => {
   expect(blame("exit-1", stderr)).toEqual({ cause: "machine", retryable: true });
@@ -37,6 +51,11 @@ test.each([
   "malloc(): corrupted top size",
   "malloc.c:2379: sysmalloc: Assertion `old_top' failed.",
   "using CUDA device 0\nconstraint 17 failed",
+  "CUDA error: an illegal memory access was encountered",
+  "CUDA error: device-side assert triggered",
+  "cudaErrorInvalidDevicePointer",
+  "called `Result::unwrap()` on an `Err` value: UnknownError",
+  "invalid device signature in the attestation",
 ])("%j on stderr is blamed on the task", (stderr) => {
   expect(blame("exit-1", stderr)).toEqual({ cause: "task", retryable: true });
 });

@@ -7,11 +7,11 @@ import type { FailureCause } from "../../src/state-machine/records.ts";
 const ERRORS_UNTIL_RESTART = 3;
 
 /**
- * Whether to restart a long-running prover process after an error. Its state may be broken: a lost GPU
- * context, for example, fails all later proofs.
+ * Whether to restart a long-running prover process after an error, because its state may be broken. A single
+ * error can kill a GPU context, which then fails all later proofs.
  */
-export function needsRestart(cause: FailureCause, errorsInARow: number): boolean {
-  return cause === "machine" || errorsInARow >= ERRORS_UNTIL_RESTART;
+export function needsRestart(cause: FailureCause, errorsInARow: number, hasGpu: boolean): boolean {
+  return cause === "machine" || (hasGpu && cause === "task") || errorsInARow >= ERRORS_UNTIL_RESTART;
 }
 
 /**

@@ -1,6 +1,7 @@
 /** Classifies a failure: whether the task or the machine caused it, and whether a retry can succeed. */
 import type { FailureCause } from "../../src/state-machine/records.ts";
 import { blamingText } from "./failure-reason.ts";
+import { UNUSABLE_GPU } from "./gpu-errors.ts";
 
 /**
  * The error codes of a prover that was terminated by SIGTERM, SIGINT or SIGHUP. Shells report a signal as 128
@@ -50,13 +51,12 @@ const MACHINE_CODES: readonly string[] = [
   "exit-127",
 ];
 /**
- * Matches the out-of-memory messages of C, C++, Rust, Go, Node, Python, CUDA and SP1. It doesn't match a
- * failed assertion inside `malloc`, which indicates heap corruption instead.
+ * Matches the out-of-memory messages of C, C++, Rust, Go, Node, Python, CUDA, ICICLE and SP1. It doesn't
+ * match a failed assertion inside `malloc`, which indicates heap corruption instead.
  */
 const NO_MEMORY =
-  /out.?of.?memory|(?:cannot|can't|could not|unable to|failed to) (?:alloc|malloc)|failed calling malloc|bad_alloc|AllocError|memory allocation of|allocation failed|executor process was killed externally|Memory(?:Error|Allocation)|[mc]alloc\b(?!\.c|.*assert).{0,40}\bfail/i;
-const NO_DISK_OR_GPU =
-  /no space left|disk quota exceeded|no CUDA.{0,10}(?:device|GPU)|CUDA_?Error_?No_?Device|no NVIDIA driver|CUDA driver version is insufficient/i;
+  /out.?of.?memory|(?:cannot|can't|could not|unable to|failed to) (?:alloc|malloc)|failed calling malloc|bad_alloc|AllocError|memory allocation of|allocation failed|\bAllocationFailed|executor process was killed externally|Memory(?:Error|Allocation)|[mc]alloc\b(?!\.c|.*assert).{0,40}\bfail/i;
+const NO_DISK = /no space left|disk quota exceeded/i;
 
 export interface Blame {
   /** What caused the failure. Only failures caused by the task count toward its `max_attempts`. */
@@ -76,7 +76,7 @@ export interface Blame {
 export function blame(code: string, output: string, stated?: FailureCause): Blame {
   const text = blamingText(output);
   const memory = MEMORY_CODES.includes(code) || NO_MEMORY.test(text);
-  const cause = stated ?? causeOf(code, memory || NO_DISK_OR_GPU.test(text));
+  const cause = stated ?? causeOf(code, memory || NO_DISK.test(text) || UNUSABLE_GPU.test(text));
   const retryable = cause !== "task" || !NON_RETRYABLE_CODES.includes(code);
   return { cause, retryable, ...(cause === "machine" && memory && { lacks: "memory" }) };
 }

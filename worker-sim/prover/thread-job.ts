@@ -63,6 +63,11 @@ export interface ThreadJob
    * keys in other formats.
    */
   readonly for_zkey?: true;
+  /**
+   * Fails with `unsatisfiedKey` instead of writing a witness that can't be proved with the zkey, as far as the
+   * key alone shows that. A key in another format accepts every witness.
+   */
+  readonly must_satisfy_key?: true;
   /** If set, the thread only verifies this Groth16 proof on BN254, which rapidsnark has made. */
   readonly to_verify?: ThreadProof;
   /** If set, the thread only loads the key for the built-in prover. */

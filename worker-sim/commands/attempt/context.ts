@@ -6,6 +6,7 @@ import type { CommandObserver } from "../../subprocess/run-command.ts";
 import type { CalculatorTrust } from "../calculator-trust.ts";
 import type { CommandCircuits } from "../command-circuits.ts";
 import type { CommandProblems } from "../command-problems.ts";
+import type { CrashHistory } from "../crash-history.ts";
 import type { FailedOutputs } from "../failed-outputs.ts";
 import type { LongRunningJobs } from "../long-running-jobs.ts";
 import type { Slots } from "../slots.ts";
@@ -16,6 +17,7 @@ export interface CommandContext {
   readonly slots: Slots;
   readonly problems: CommandProblems;
   readonly longRunning: LongRunningJobs;
+  readonly crashes: CrashHistory;
   readonly cache: ArtifactCache;
   readonly threads: Pick<ThreadProver, "writeWitness">;
   readonly trust: CalculatorTrust;

@@ -104,6 +104,7 @@ async function execute(order: ThreadRequest): Promise<ThreadResponse> {
   const witness = await witnessOf(order);
   const { file } = witness;
   if (witness_file !== undefined) {
+    if (order.must_satisfy_key) await assertSatisfiesKey(order, witness);
     if (order.for_zkey) assertFits(order, await readHeader(order), witness);
     await (typeof file === "string" ? copyFile(file, witness_file) : writeFile(witness_file, file));
     return { type: "written" };
@@ -181,6 +182,15 @@ async function readHeader(order: ThreadRequest): Promise<ProvingKey> {
   // Loading a built-in key checks its hash against the manifest.
   if (order.files === undefined) await builtInContent(order.circuit, "zkey");
   return readProvingKey(zkeyOf(order));
+}
+
+/** A Groth16 key lacks one side of each constraint, so there we can only compare the sizes. */
+async function assertSatisfiesKey(order: ThreadRequest, witness: Witness): Promise<void> {
+  const header = await readHeader(order).catch(() => undefined);
+  if (header === undefined) return;
+  const hasGates = header.verifying_key.protocol !== "groth16";
+  if (shapeMismatch(witness, header) || (hasGates && (await violatedGates(zkeyOf(order), header, witness))))
+    throw unsatisfiedKeyError(order.circuit);
 }
 
 function assertFits({ circuit, task_files }: ThreadRequest, header: ProvingKey, witness: Witness): void {
