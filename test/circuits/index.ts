@@ -14,6 +14,7 @@ export const SCHEMES: readonly Scheme[] = [
   { protocol: "plonk", curve: "bn128" },
   { protocol: "plonk", curve: "bls12381" },
   { protocol: "fflonk", curve: "bn128" },
+  { protocol: "fflonk", curve: "bls12381" },
 ];
 
 /** For each test circuit, the schemes that it has keys for and the input used in its recorded proofs. */
@@ -37,16 +38,20 @@ export const CIRCUITS = {
 } as const;
 export type CircuitName = keyof typeof CIRCUITS;
 
+/** The circuits for whose recorded proofs we also keep snarkjs's calldata. */
+export const WITH_CALLDATA: readonly CircuitName[] = ["mul", "nopub"];
+
 export function circuitFiles(
   name: CircuitName,
   { protocol, curve }: Scheme = GROTH16,
-): Readonly<Record<"wasm" | "sym" | "zkey" | "recorded", string>> {
+): Readonly<Record<"wasm" | "sym" | "zkey" | "recorded" | "calldata", string>> {
   const path = (ending: string) => fileURLToPath(new URL(`made/${curve}/${name}.${ending}`, import.meta.url));
   return {
     wasm: path("wasm"),
     sym: path("sym"),
     zkey: path(`${protocol}.zkey`),
     recorded: path(`${protocol}.json`),
+    calldata: path(`${protocol}.calldata.txt`),
   };
 }
 

@@ -1,16 +1,20 @@
 // `node test/circuits/make.ts [NAME …]` compiles the test circuits, generates new keys for them, and records
-// one proof per key.
+// one proof per key. FFLONK keys and calldata for BLS12-381 need snarkjs 0.8, so set `SNARKJS` to the path of
+// its `main.js`.
 
 import { execFileSync } from "node:child_process";
 import { cpSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { curves, fflonk, groth16, plonk, powersOfTau, zKey } from "snarkjs";
-import { CIRCUITS, type CircuitName, circuitFiles, type Scheme } from "./index.ts";
+import { CIRCUITS, type CircuitName, circuitFiles, type Scheme, WITH_CALLDATA } from "./index.ts";
 
-/** The size of each curve's powers-of-tau setup, as a power of two. The `bits` circuit needs 2^10. */
-const POWERS = { bn128: 10, bls12381: 5 };
+if (process.env.SNARKJS === undefined) throw new Error("Set SNARKJS to the path of snarkjs 0.8's main.js.");
+const snarkjs: typeof import("snarkjs") = await import(process.env.SNARKJS);
+const { curves, fflonk, groth16, plonk, powersOfTau, zKey } = snarkjs;
+
+/** The size of the powers-of-tau setups, as a power of two. */
+const POWER = 10;
 const PROTOCOLS = { groth16, plonk, fflonk };
 const COMPILER = fileURLToPath(new URL("../../node_modules/circom2/cli.js", import.meta.url));
 
@@ -19,7 +23,7 @@ const path = (name: string): string => join(directory, name);
 const ptau = path("prepared.ptau");
 
 async function makePowersOfTau(curve: Scheme["curve"]): Promise<void> {
-  await powersOfTau.newAccumulator(await curves.getCurveFromName(curve), POWERS[curve], path("0.ptau"));
+  await powersOfTau.newAccumulator(await curves.getCurveFromName(curve), POWER, path("0.ptau"));
   await powersOfTau.contribute(path("0.ptau"), path("1.ptau"), "test", crypto.randomUUID());
   await powersOfTau.preparePhase2(path("1.ptau"), ptau);
 }
@@ -33,7 +37,7 @@ function compile(name: CircuitName, curve: Scheme["curve"]): void {
 }
 
 async function makeKeys(name: CircuitName, scheme: Scheme): Promise<void> {
-  const { wasm, zkey, recorded } = circuitFiles(name, scheme);
+  const { wasm, zkey, recorded, calldata } = circuitFiles(name, scheme);
   const { protocol } = scheme;
   if (protocol === "groth16") {
     await zKey.newZKey(path(`${name}.r1cs`), ptau, path("0.zkey"));
@@ -47,6 +51,12 @@ async function makeKeys(name: CircuitName, scheme: Scheme): Promise<void> {
     recorded,
     `${JSON.stringify({ verifying_key: verifyingKey, proof, public_inputs: publicSignals })}\n`,
   );
+  const format = Reflect.get(PROTOCOLS[protocol], "exportSolidityCallData");
+  if (WITH_CALLDATA.includes(name))
+    writeFileSync(
+      calldata,
+      await (protocol === "fflonk" ? format(publicSignals, proof) : format(proof, publicSignals)),
+    );
   const valid = await PROTOCOLS[protocol].verify(verifyingKey, publicSignals, proof);
   console.log(`${name}, ${protocol} on ${scheme.curve}: ${valid ? "verified" : "NOT VERIFIED"}`);
   if (!valid) process.exitCode = 1;

@@ -134,7 +134,7 @@ describe.each(SCHEMES)("$protocol on $curve", (scheme) => {
         { IC: [vk_alpha_1, vk_alpha_1, stray] },
       ],
       plonk: [...domain, { S1: stray }],
-      fflonk: [...domain, { C0: stray }, { w3: "1" }, { wr: "1" }, { curve: "bls12381" }],
+      fflonk: [...domain, { C0: stray }, { w3: "1" }, { wr: "1" }],
     };
     for (const change of own[scheme.protocol]) expect(changedKey(change)).toContain(Object.keys(change)[0]);
   });

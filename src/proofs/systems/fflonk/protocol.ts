@@ -22,7 +22,7 @@ const EVALUATIONS = [...OPENED, "inv"] as const;
 
 export const fflonk: Protocol<"fflonk"> = {
   name: "fflonk",
-  curves: ["bn128"],
+  curves: ["bn128", "bls12381"],
   keyFields: [...SETUP_FIELDS, ...ROOTS, "C0"],
   proofFields: () => ["polynomials", "evaluations"],
   checkKey: (curve, key) =>
