@@ -10,6 +10,7 @@ import {
   flipped,
   refusedSp1Proofs,
   risc0Fixture,
+  risc0Listing,
   sp1Fixture,
   ZKVM_WORKER,
 } from "../proofs/registered/fixtures.ts";
@@ -59,7 +60,7 @@ function risc0(version: string): Program {
   const { image_id, seal, journal, public_inputs } = risc0Fixture(version);
   return {
     name: `risc0-${version}`,
-    definition: { system: "risc0", image_id, versions: [version] },
+    definition: { system: "risc0", image_id, versions: risc0Listing(version) },
     proof: { seal, journal },
     stored: { seal },
     output: journal,
@@ -127,9 +128,9 @@ test.for([
   ["an unknown SP1 version", sp1("6.1"), "proof", "0x01020304"],
   ["SP1's other wrap", sp1("6.1"), "proof", `0x${plonkWrap.versions[0]?.selector}`],
   ["SP1's mock mode", sp1("6.1"), "proof", "0x"],
-  ["an unknown RISC Zero version", risc0("3.1"), "seal", "0x01020304"],
-  ["RISC Zero's development mode", risc0("3.1"), "seal", "0xffffffff"],
-  ["an unwrapped seal", risc0("3.1"), "seal", `0x${"ab".repeat(2_000)}`],
+  ["an unknown RISC Zero version", risc0("3.2"), "seal", "0x01020304"],
+  ["RISC Zero's development mode", risc0("3.2"), "seal", "0xffffffff"],
+  ["an unwrapped seal", risc0("3.2"), "seal", `0x${"ab".repeat(2_000)}`],
 ] as const)("a prover that uses %s can't fail a task", async ([, { definition, proof }, field, selector]) => {
   const name = `wrong-${field}-${selector.slice(0, 10)}`;
   await register({ name, definition });

@@ -18,15 +18,17 @@ let cluster: Cluster;
 let client: Client;
 let inputs = 0;
 
-const CIRCUITS = {
-  guest: {
-    input: (nonce: number) => ({ nonce }),
-    accepted: () => {
-      const { seal, journal } = risc0Fixture("3.1");
-      return { proof: { seal, journal } };
-    },
-    rejected: () => ({ seal: risc0Fixture("3.0").seal }),
+const GUEST = {
+  input: (nonce: number) => ({ nonce }),
+  accepted: () => {
+    const { seal, journal } = risc0Fixture("3.2");
+    return { proof: { seal, journal } };
   },
+  rejected: () => ({ seal: risc0Fixture("3.1").seal }),
+};
+const CIRCUITS = {
+  guest: GUEST,
+  pinned: GUEST,
   range: {
     input: (salt: number) => ({ value: "42", salt: String(10n ** 60n + BigInt(salt)), lo: "18", hi: "100" }),
     accepted: (signals: string[]) => ({ proof: NEW_KEY.prove(signals), public_inputs: signals }),
@@ -68,11 +70,13 @@ beforeAll(async () => {
   cluster = await startCluster({ variables: { REPLICAS: "1", TROIKA_TOKENS } }, ENTRY);
   await ready(cluster);
   client = createClient({ url: cluster.url, token: TOKEN, onWarning: () => {} });
-  await client.circuits.put("guest", { system: "risc0", image_id: risc0Fixture("3.1").image_id });
+  const definition = { system: "risc0", image_id: risc0Fixture("3.2").image_id } as const;
+  await client.circuits.put("guest", definition);
+  await client.circuits.put("pinned", { ...definition, versions: ["3.1"] });
 });
 afterAll(() => cluster.stop());
 
-describe.for(["guest", "range"] as const)("%s", (circuit) => {
+describe.for(["guest", "pinned", "range"] as const)("%s", (circuit) => {
   test("a resend is proved again until the task has a proof that the circuit accepts", async () => {
     const input = newInput(circuit);
     const ids = new Set<string>();
@@ -153,7 +157,7 @@ test("a partitioned follower's URL still forwards submissions to the leader", as
   );
   expect(batch.body.items).toMatchObject([{ status: "cached" }]);
   // The follower has never heard of these circuits.
-  const definition = { system: "risc0", image_id: risc0Fixture("3.1").image_id } as const;
+  const definition = { system: "risc0", image_id: risc0Fixture("3.2").image_id } as const;
   for (const name of ["one", "two"])
     await createClient({ url: three.url, onWarning: () => {} }).circuits.put(name, definition);
   expect((await three.post(`${url}/one`, { input: {} })).status).toBe(202);

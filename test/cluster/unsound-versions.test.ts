@@ -1,5 +1,5 @@
 /**
- * Tests that RISC Zero versions before 3.1 are accepted only where a circuit lists them. The proofs
+ * Tests that RISC Zero versions before 3.2 are accepted only where a circuit chooses them. The proofs
  * use throwaway keys; the `unsound-versions` trial uses the published ones.
  */
 import { createHash } from "node:crypto";
@@ -14,9 +14,11 @@ import { risc0Fixture, ZKVM_WORKER } from "../proofs/registered/fixtures.ts";
 import { trapdoor } from "../proofs/trapdoor.ts";
 import { type Cluster, ready, startCluster } from "./harness.ts";
 
-const { image_id: imageId } = risc0Fixture("3.1");
+const { image_id: imageId } = risc0Fixture("3.2");
 /** The hash that 0.12.0 computes for this image without `versions`. */
 const VK_HASH = "108a11818dcc3feb75549ffdd8e339777f5e9ea8206ca4acaa4309a30c64cd66";
+/** The hash that 0.17.0 computes for it with `"versions":["3.1"]`. */
+const PINNED_HASH = "f74ebfbf6320436f0be71923d7b805479cc5b375dfac32e5b6717174a3866f7d";
 
 const directory = mkdtempSync(join(tmpdir(), "troika-unsound-"));
 let cluster: Cluster;
@@ -67,7 +69,9 @@ beforeAll(async () => {
   const definition = { system: "risc0", image_id: imageId } as const;
   await client.circuits.put("any", definition);
   await client.circuits.put("old", { ...definition, versions: ["3.0"] });
-  await client.circuits.put("new", { ...definition, versions: ["3.1"] });
+  await client.circuits.put("new", { ...definition, versions: ["3.2"] });
+  await client.circuits.put("pinned", { ...definition, versions: ["3.1"] });
+  await client.circuits.put("both", { ...definition, versions: ["3.1", "3.2"] });
 });
 afterAll(async () => {
   await cluster.stop();
@@ -79,9 +83,19 @@ test("the circuit keeps its hash, and can be registered again", async () => {
   expect(again.vk_hash).toBe(VK_HASH);
 });
 
+test("a circuit that lists only 3.1 keeps its definition and its hash", async () => {
+  const again = await client.circuits.put("pinned", {
+    system: "risc0",
+    image_id: imageId,
+    versions: ["3.1"],
+  });
+  expect(again).toMatchObject({ versions: ["3.1"], vk_hash: PINNED_HASH });
+});
+
 test.for([
   ["old", "3.0"],
-  ["new", "3.1"],
+  ["new", "3.2"],
+  ["both", "3.1"],
 ] as const)(
   "the circuit %s accepts the version that it lists, without a warning",
   async ([name, version]) => {
@@ -96,25 +110,32 @@ test("a prover with a version that the circuit doesn't list can't fail a task", 
   const { task_id } = await submit("new");
   expect((await prove("new", "3.0")).body.code).toBe("proof-invalid");
   expect(await client.tasks.get(task_id)).toMatchObject({ status: "pending", attempts_spent: 0 });
-  expect((await prove("new", "3.1")).body).toMatchObject({ task_id, status: "completed" });
+  expect((await prove("new", "3.2")).body).toMatchObject({ task_id, status: "completed" });
 });
 
 test("a worker can resend the proof that was accepted, but no other", async () => {
   await submit("old");
   const { deliver } = await prove("old", "3.0");
   expect((await deliver()).body).toMatchObject({ status: "completed", duplicate: true });
-  for (const other of [proofOf("3.1"), JSON.parse(`${"[".repeat(500)}${"]".repeat(500)}`)])
+  for (const other of [proofOf("3.2"), JSON.parse(`${"[".repeat(500)}${"]".repeat(500)}`)])
     expect((await deliver(other)).body.code).toBe("proof-mismatch");
 });
 
-test.for(["2.2", "3.0"])("a %s proof is rejected, and a 3.1 prover completes the task", async (version) => {
-  const reason = `the proof comes from RISC Zero ${version} (it has a soundness defect, GHSA-g6qg-9j8p-7j87, fixed in 3.1.0), but the circuit accepts 3.1`;
-  expect(await verify("any", version)).toEqual({ valid: false, reason, request_id: expect.any(String) });
-  const { task_id, warnings } = await submit("any");
+const BEFORE_3_1 = "it has a soundness defect, GHSA-g6qg-9j8p-7j87, fixed in 3.1.0";
+
+test.for([
+  ["any", "2.2", BEFORE_3_1],
+  ["any", "3.0", BEFORE_3_1],
+  ["any", "3.1", "it has soundness defects, fixed in 3.2.0"],
+  ["pinned", "3.1", "it has soundness defects, fixed in 3.2.0"],
+] as const)("%s rejects a %s proof, and a 3.2 prover completes the task", async ([name, version, defect]) => {
+  const reason = `the proof comes from RISC Zero ${version} (${defect}), but the circuit accepts 3.2`;
+  expect(await verify(name, version)).toEqual({ valid: false, reason, request_id: expect.any(String) });
+  const { task_id, warnings } = await submit(name);
   expect(warnings).toBeUndefined();
-  expect((await prove("any", version)).body.detail).toContain(reason);
+  expect((await prove(name, version)).body.detail).toContain(reason);
   expect(await client.tasks.get(task_id)).toMatchObject({ status: "pending", attempts_spent: 0 });
-  const { body } = await prove("any", "3.1");
+  const { body } = await prove(name, "3.2");
   expect([body.task_id, body.status, body.warnings]).toEqual([task_id, "completed", undefined]);
 });
 
@@ -122,17 +143,26 @@ test("pool --try reports that the cluster would reject the proof", async () => {
   await expect(tryOldProver()).rejects.toThrow(/would reject the proof: .*GHSA-g6qg-9j8p-7j87/);
 });
 
-test("only a circuit that lists an unsound version is described as accepting it", async () => {
-  const isWarned = async (name: string) => JSON.stringify(await client.circuits.get(name)).includes("GHSA");
-  expect(await Promise.all(["any", "old", "new"].map(isWarned))).toEqual([false, true, false]);
+test.for([
+  ["any", []],
+  ["new", []],
+  ["old", [/accepts proofs from RISC Zero versions before 3.1.* without `versions`/]],
+  ["both", [/accepts proofs from RISC Zero 3.1.* without `versions`/]],
+  ["pinned", [/rejects RISC Zero 3.1.*\["3.1","3.2"\]/]],
+] as const)("the circuit %s has only the warnings that apply to it", async ([name, expected]) => {
+  expect(await client.circuits.get(name)).toMatchObject({
+    warnings: [/expect.prefix/, ...expected].map((pattern) => expect.stringMatching(pattern)),
+  });
 });
 
-test("only a circuit without versions stops matching the tasks that 0.15.0 stored", async () => {
-  const names = ["any", "old", "new"];
-  for (const name of names) await client.tasks.submit(name, { input: { n: 1 } });
+test("tasks have the content hashes that 0.17.0 computes, so its open tasks remain duplicates", async () => {
+  const salts = { any: "\nsalt 3.1", old: "", pinned: "" };
+  for (const name of Object.keys(salts)) await client.tasks.submit(name, { input: { n: 1 } });
   const exported = await (await cluster.fetch("/api/v1/cluster/export")).text();
-  const releasedHash = (name: string) =>
-    createHash("sha256").update(`${name}\n{"input":{"n":1}}`).digest("hex");
-  expect(names.map((name) => exported.includes(releasedHash(name)))).toEqual([false, true, true]);
-  expect(await client.tasks.submit("any", { input: { n: 1 } })).toMatchObject({ status: "cached" });
+  for (const [name, salt] of Object.entries(salts)) {
+    expect(exported).toContain(
+      createHash("sha256").update(`${name}\n{"input":{"n":1}}${salt}`).digest("hex"),
+    );
+    expect(await client.tasks.submit(name, { input: { n: 1 } })).toMatchObject({ status: "cached" });
+  }
 });

@@ -86,8 +86,9 @@ function program(name: string, made: Fields, expected: Outcome): Vector {
       : [{ system: "risc0", image_id }, risc0Versions];
   // The circuit definition has to list the proof's version only if that version is not accepted by default.
   const own = known.find(({ selector }) => String(made.seal ?? made.proof).startsWith(`0x${selector}`));
+  const defaults = defaultVersions(known);
   const versions =
-    own === undefined || defaultVersions(known).includes(own.version) ? undefined : [own.version];
+    own === undefined || defaults.includes(own.version) ? undefined : [own.version, ...defaults];
   return {
     name,
     expected,

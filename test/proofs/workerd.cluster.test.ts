@@ -76,7 +76,7 @@ test("a production build rejects zkVM proofs made with the tests' throwaway keys
   const { program_vkey, proof, public_values } = sp1Fixture("6.1");
   const sp1 = await post({ definition: { system: "sp1", program_vkey }, proof: { proof, public_values } });
   expect(sp1).toMatchObject({ reason: "the pairing equation does not hold" });
-  const { image_id, seal, journal } = risc0Fixture("3.1");
+  const { image_id, seal, journal } = risc0Fixture("3.2");
   const risc0 = await post({ definition: { system: "risc0", image_id }, proof: { seal, journal } });
   expect(risc0).toMatchObject({ reason: "the pairing equation does not hold" });
 });

@@ -1,7 +1,7 @@
 /**
- * `npm run trial -- unsound-versions DIR` completes tasks with RISC Zero's published receipts on 0.15.0, and checks
- * that the current code neither accepts nor returns the unsound ones. It requires Git history, and a directory of
- * conformance vectors with one receipt each from 2.2, 3.0 and 3.1.
+ * `npm run trial -- unsound-versions DIR…` completes tasks with RISC Zero's published 3.1 receipt on 0.17.0, checks
+ * that the current code neither accepts nor returns it, and then rolls back. It requires Git history, and
+ * directories of conformance vectors with a receipt each from 3.1 and 3.2.
  */
 import assert from "node:assert/strict";
 import { mkdtempSync } from "node:fs";
@@ -23,24 +23,31 @@ interface Receipt {
   readonly proof: Record<string, unknown>;
 }
 
-const ADVISORY = /GHSA-g6qg-9j8p-7j87/;
-const { vectors } = vectorsIn(resolve(process.env.INIT_CWD ?? ".", process.argv[2] ?? "."));
+const DEFECT = /fixed in 3\.2\.0/;
+const vectors = process.argv
+  .slice(2)
+  .flatMap((path) => vectorsIn(resolve(process.env.INIT_CWD ?? ".", path)).vectors);
 const directory = removeOnExit(mkdtempSync(join(tmpdir(), "troika-unsound-")));
 
-function receiptOf(version: string): Receipt {
+/** Returns the receipt for a circuit without `versions`, and for one that lists only 3.1. */
+function receiptsOf(version: string): readonly Receipt[] {
   const selector = risc0Versions.find((entry) => entry.version === version)?.selector;
   const found = vectors.find(({ output }) => String(output?.proof.seal).startsWith(`0x${selector}`));
-  assert(found?.output, `the directory has no receipt from RISC Zero ${version}`);
-  const definition = { ...found.definition, versions: undefined } as CircuitDefinition;
-  return { circuit: `guest-${version}`, definition, proof: found.output.proof };
+  assert(found?.output, `the directories have no receipt from RISC Zero ${version}`);
+  const { proof } = found.output;
+  return Object.entries({ guest: undefined, pinned: ["3.1"] }).map(([name, versions]) => ({
+    circuit: `${name}-${version}`,
+    definition: { ...found.definition, versions } as CircuitDefinition,
+    proof,
+  }));
 }
 
-const sound = receiptOf("3.1");
-const unsound = [receiptOf("2.2"), receiptOf("3.0")];
+const sound = receiptsOf("3.2");
+const unsound = receiptsOf("3.1");
+const openTasks = new Map<string, string>();
 
 async function withCluster(use: (client: Client) => Promise<void>, entry?: URL): Promise<void> {
-  const variables = { REPLICAS: "1", ...(entry && { UNSOUND_VERSIONS: "warn" }) };
-  const cluster = await startCluster({ directory, variables }, entry);
+  const cluster = await startCluster({ directory, variables: { REPLICAS: "1" } }, entry);
   try {
     await ready(cluster);
     await use(createClient({ url: cluster.url, onWarning: () => {} }));
@@ -49,11 +56,7 @@ async function withCluster(use: (client: Client) => Promise<void>, entry?: URL):
   }
 }
 
-function submit(
-  client: Client,
-  circuit: string,
-  nonce: string = crypto.randomUUID(),
-): ReturnType<Client["tasks"]["submit"]> {
+function submit(client: Client, circuit: string, nonce: string): ReturnType<Client["tasks"]["submit"]> {
   return client.tasks.submit(circuit, { input: { nonce }, max_attempts: 1 });
 }
 
@@ -76,14 +79,14 @@ async function deliver(client: Client, circuit: string, proof: Receipt["proof"])
 
 const hashes = new Map<string, string>();
 async function register(client: Client): Promise<void> {
-  for (const { circuit, definition } of [sound, ...unsound]) {
+  for (const { circuit, definition } of [...sound, ...unsound]) {
     const { vk_hash } = await client.circuits.put(circuit, definition);
     assert.equal(vk_hash, hashes.get(circuit) ?? vk_hash);
     hashes.set(circuit, vk_hash);
   }
 }
 
-const released = (await checkOut(commitOf("0.15.0"), console.log)).entry;
+const released = (await checkOut(commitOf("0.17.0"), console.log)).entry;
 
 await withCluster(async (client) => {
   await register(client);
@@ -92,20 +95,33 @@ await withCluster(async (client) => {
     await deliver(client, circuit, proof);
     assert.equal((await submit(client, circuit, "stored")).status, "cached");
   }
+  for (const { circuit, proof } of sound) {
+    openTasks.set(circuit, (await submit(client, circuit, "open")).task_id);
+    await assert.rejects(deliver(client, circuit, proof), /unknown selector/);
+  }
 }, released);
 
 await withCluster(async (client) => {
   for (const repeat of repeats) assert.equal((await repeat(client)).duplicate, true);
   for (const { circuit, proof } of unsound) {
-    assert.match(String((await client.circuits.verify({ circuit, proof })).reason), ADVISORY);
+    assert.match(String((await client.circuits.verify({ circuit, proof })).reason), DEFECT);
     assert.equal((await submit(client, circuit, "stored")).status, "pending");
-    // Each receipt is for a different image, so only the 3.1 circuit's tasks can be completed.
-    const { task_id, warnings } = await submit(client, sound.circuit);
-    assert.equal(warnings, undefined);
-    await assert.rejects(deliver(client, sound.circuit, proof), ADVISORY);
-    const completed = await deliver(client, sound.circuit, sound.proof);
-    assert.deepEqual([completed.task_id, completed.warnings], [task_id, undefined]);
+    await assert.rejects(deliver(client, circuit, proof), DEFECT);
+  }
+  // Each receipt is for a different image, so only these circuits' tasks can be completed.
+  for (const { circuit, proof } of sound) {
+    assert.equal((await submit(client, circuit, "open")).task_id, openTasks.get(circuit));
+    assert.equal((await deliver(client, circuit, proof)).task_id, openTasks.get(circuit));
+    assert.equal((await submit(client, circuit, "open")).task_id, openTasks.get(circuit));
   }
   await register(client);
-  console.log("2.2 and 3.0 are neither accepted nor cached, and a 3.1 prover then completes the task.");
 });
+
+await withCluster(async (client) => {
+  for (const { circuit, proof } of sound)
+    assert.deepEqual((await client.tasks.get(openTasks.get(circuit) ?? "")).proof, { seal: proof.seal });
+  await register(client);
+}, released);
+console.log(
+  "3.1 is neither accepted nor cached, and 3.2 completes the open tasks, which survive a rollback.",
+);

@@ -11,8 +11,8 @@ export interface StoredProof {
  * changed. Such proofs must never be returned as `cached`.
  */
 export interface Narrowing {
-  /** Added to the content hash of new tasks, so that the tasks from before the change aren't duplicates. */
-  readonly salt: string;
-  /** Checks the proof of a newer task, which a host without the change may have completed. */
+  /** Added to the content hash of new tasks, so that no task from before the change is a duplicate, even an open one. */
+  readonly salt?: string | undefined;
+  /** Checks the proof of a task with the same content hash, which a host without the change may have completed. */
   accepts(stored: StoredProof): Steps<boolean>;
 }

@@ -59,6 +59,11 @@ export function sp1Fixture(version: string, hash: (bytes: Uint8Array) => Uint8Ar
   };
 }
 
+/** Returns a `versions` list that accepts this version of RISC Zero. By itself, "3.1" selects the defaults. */
+export function risc0Listing(version: string): string[] {
+  return version === "3.1" ? [version, "2.2"] : [version];
+}
+
 export function risc0Fixture(version: string): Risc0Fixture {
   const {
     selector,

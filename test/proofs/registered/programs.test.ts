@@ -12,7 +12,7 @@ import type { RegisteredStatement } from "../../../src/proofs/systems/system.ts"
 import { unsafeReplaceWrapKeys } from "../../../src/proofs/systems/zkvm/wrap.ts";
 import type { Verdict } from "../../../src/proofs/verification/malformed.ts";
 import { trapdoor } from "../trapdoor.ts";
-import { define, flipped, refusedSp1Proofs, risc0Fixture, sp1Fixture } from "./fixtures.ts";
+import { define, flipped, refusedSp1Proofs, risc0Fixture, risc0Listing, sp1Fixture } from "./fixtures.ts";
 
 unsafeReplaceWrapKeys((signals) => trapdoor(signals).key);
 
@@ -114,7 +114,8 @@ describe("SP1 6", () => {
 
 describe.each(risc0Versions.map(({ version }) => version))("RISC Zero %s", (version) => {
   const { image_id, public_inputs, journal, seal } = risc0Fixture(version);
-  const verify = registeredVerifier(define({ system: "risc0", image_id, versions: [version] }));
+  const versions = risc0Listing(version);
+  const verify = registeredVerifier(define({ system: "risc0", image_id, versions }));
   const reason = (changed: object) => reasonOf(verify(UNPINNED, { proof: { seal, journal, ...changed } }));
 
   test("a receipt is accepted, and its journal returned", () => {
@@ -128,9 +129,7 @@ describe.each(risc0Versions.map(({ version }) => version))("RISC Zero %s", (vers
       expect(reason({ seal: flipped(seal, 4 + 32 * i + 31) })).toBe(`${point} is not on the curve`);
     });
     expect(reason({ journal: flipped(journal, -1) })).toBe(NO_PAIRING);
-    const other = registeredVerifier(
-      define({ system: "risc0", image_id: flipped(image_id, 0), versions: [version] }),
-    );
+    const other = registeredVerifier(define({ system: "risc0", image_id: flipped(image_id, 0), versions }));
     expect(reasonOf(other(UNPINNED, { proof: { seal, journal } }))).toBe(NO_PAIRING);
   });
 
@@ -139,7 +138,8 @@ describe.each(risc0Versions.map(({ version }) => version))("RISC Zero %s", (vers
       const relabelled = { seal: `0x${selector}${seal.slice(10)}`, journal };
       const both = registeredVerifier(define({ system: "risc0", image_id, versions: [version, other] }));
       expect(reasonOf(both(UNPINNED, { proof: relabelled }))).toBe(NO_PAIRING);
-      expect(reasonOf(verify(UNPINNED, { proof: relabelled }))).toContain(`comes from RISC Zero ${other}`);
+      if (!versions.includes(other))
+        expect(reasonOf(verify(UNPINNED, { proof: relabelled }))).toContain(`comes from RISC Zero ${other}`);
     }
   });
 
@@ -199,6 +199,29 @@ describe("versions", () => {
     });
   });
 
+  test.for([
+    [undefined, ["3.2"]],
+    [["3.1"], ["3.2"]],
+    [["3.1", "3.1"], ["3.2"]],
+    [["3.2"], ["3.2"]],
+    [["3.0"], ["3.0"]],
+    [
+      ["3.0", "3.1"],
+      ["3.0", "3.1"],
+    ],
+    [
+      ["3.1", "3.2"],
+      ["3.1", "3.2"],
+    ],
+  ] as const)("a RISC Zero circuit that lists %j accepts %j", ([versions, expected]) => {
+    const accepted = risc0Versions.filter(({ version }) => {
+      const { image_id, seal, journal } = risc0Fixture(version);
+      const verify = registeredVerifier(define({ system: "risc0", image_id, versions }));
+      return verify(UNPINNED, { proof: { seal, journal } }).valid;
+    });
+    expect(accepted.map(({ version }) => version)).toEqual(expected);
+  });
+
   test("an unknown version or an out-of-range program key is rejected", () => {
     const { program_vkey } = sp1Fixture("6.1");
     expect(checkDefinition(define({ system: "sp1", program_vkey, versions: ["7.0"] }))).toEqual({
@@ -222,7 +245,7 @@ describe("versions", () => {
 });
 
 describe("expected public values", () => {
-  const { image_id, journal, seal } = risc0Fixture("3.1");
+  const { image_id, journal, seal } = risc0Fixture("3.2");
   const definition = define({ system: "risc0", image_id });
   const verify = registeredVerifier(definition);
   const digest = bytesToHex(sha256(hexToBytes(journal.slice(2))));
@@ -269,10 +292,10 @@ describe("expected public values", () => {
 });
 
 test("the error for an unknown selector lists only the versions that the circuit accepts", () => {
-  const { image_id, journal } = risc0Fixture("3.1");
-  const verify = registeredVerifier(define({ system: "risc0", image_id, versions: ["3.1"] }));
+  const { image_id, journal } = risc0Fixture("3.2");
+  const verify = registeredVerifier(define({ system: "risc0", image_id, versions: ["3.2"] }));
   expect(reasonOf(verify(UNPINNED, { proof: { seal: "0x01020304", journal } }))).toBe(
-    "unknown selector 0x01020304: check the prover's version and mode. The circuit accepts a Groth16 wrap from RISC Zero 3.1 (0xe71e6620)",
+    "unknown selector 0x01020304: check the prover's version and mode. The circuit accepts a Groth16 wrap from RISC Zero 3.2 (0x2f34b762)",
   );
 });
 

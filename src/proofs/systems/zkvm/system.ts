@@ -18,7 +18,7 @@ import type {
   TaskRequest,
 } from "../system.ts";
 import { conditionOf, expectedPublicValues } from "./public-values.ts";
-import type { Advisory, WrapVersion } from "./wrap.ts";
+import type { WrapVersion } from "./wrap.ts";
 
 /** A 32-byte program or image ID, written as "0x" followed by 64 hex digits. */
 export const programId = z
@@ -31,7 +31,9 @@ export const acceptedVersions = z
   .min(1)
   .max(16)
   .optional()
-  .describe("Versions whose proofs are accepted. See docs/proofs.md for the defaults.");
+  .describe(
+    "Versions whose proofs are accepted. Omit it, so that the circuit follows the defaults in docs/proofs.md.",
+  );
 
 interface Program {
   readonly system: string;
@@ -44,6 +46,11 @@ interface Zkvm<Schema extends z.ZodType<Program>> {
   readonly versions: readonly WrapVersion[];
   /** Set if a version has been removed from the defaults, which affects the circuits without `versions`. */
   readonly narrowed_defaults?: Narrowing;
+  /**
+   * An unsound version that the manual once told users to list for safety. A list of only this version selects
+   * the defaults, and gets this warning. The stored definition and its hash stay as they are.
+   */
+  readonly former_advice?: { readonly version: string; readonly warning: string };
   /** Extracts the proof from a prover command's output. */
   readonly output: z.ZodType<Record<string, unknown>>;
   /** Returns the fields that identify the program and its proof format. */
@@ -59,11 +66,14 @@ interface Zkvm<Schema extends z.ZodType<Program>> {
 }
 
 export function programSystem<Schema extends z.ZodType<Program>>(zkvm: Zkvm<Schema>): ProofSystem<Schema> {
-  const advisoriesOf = (accepted: readonly string[]): readonly Advisory[] => [
-    ...new Set(
-      zkvm.versions.flatMap(({ version, advisory }) => (accepted.includes(version) && advisory) || []),
-    ),
-  ];
+  const { narrowed_defaults, former_advice } = zkvm;
+  const followsAdvice = (listed: Program["versions"]): boolean =>
+    listed?.every((version) => version === former_advice?.version) === true;
+  const warningsOf = (listed: readonly string[]): readonly string[] => {
+    if (former_advice !== undefined && followsAdvice(listed)) return [former_advice.warning];
+    const accepted = zkvm.versions.filter(({ version }) => listed.includes(version));
+    return [...new Set(accepted.flatMap(({ advisory }) => advisory?.warning ?? []))];
+  };
   return {
     definition: zkvm.definition,
     input: inputObject,
@@ -74,9 +84,14 @@ export function programSystem<Schema extends z.ZodType<Program>>(zkvm: Zkvm<Sche
         zkvm.check?.(definition);
         return checkVersions(zkvm.title, zkvm.versions, definition.versions);
       }),
-    advisories: ({ versions }) =>
-      Array.isArray(versions) ? advisoriesOf(versions).map(({ warning }) => warning) : [],
-    narrowing: ({ versions }) => (versions === undefined ? zkvm.narrowed_defaults : undefined),
+    advisories: ({ versions }) => (Array.isArray(versions) ? warningsOf(versions) : []),
+    narrowing({ versions }) {
+      if (versions === undefined) return narrowed_defaults;
+      // These circuits' tasks have never had a salt. With one, a resend would miss a task that is still open.
+      return narrowed_defaults && followsAdvice(versions)
+        ? { accepts: narrowed_defaults.accepts }
+        : undefined;
+    },
     identity: (definition) => ({
       key: {
         system: definition.system,
@@ -92,7 +107,10 @@ export function programSystem<Schema extends z.ZodType<Program>>(zkvm: Zkvm<Sche
     statement: (_, task) => programStatement(task),
     verifier: (definition) =>
       function* (statement, { proof, public_inputs }) {
-        const accepted = yield* zkvm.verify(definition, statement.public_values, proof);
+        const program = followsAdvice(definition.versions)
+          ? { ...definition, versions: undefined }
+          : definition;
+        const accepted = yield* zkvm.verify(program, statement.public_values, proof);
         const error =
           public_inputs === undefined ? undefined : difference(public_inputs, accepted.public_inputs);
         if (error !== undefined) throw error;

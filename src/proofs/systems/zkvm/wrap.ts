@@ -28,7 +28,7 @@ export interface WrapVersion<Key = VerifyingKey> {
    * Why this version is disabled by default. If set, only circuits that list the version accept its proofs.
    */
   readonly caution?: string;
-  /** If set, only circuits that list the version accept its proofs, and they carry a warning. */
+  /** If set, only circuits that choose the version accept its proofs, and they carry a warning. */
   readonly advisory?: Advisory;
   readonly key: Key;
 }
