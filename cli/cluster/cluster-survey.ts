@@ -6,10 +6,8 @@ import { type Availability, availabilityOf } from "../../src/api/availability.ts
 import type { Health } from "../../src/api/cluster.ts";
 import type { ClusterView } from "../../src/api/members.ts";
 import type { Overview } from "../../src/api/overview.ts";
-import { otherRefusals } from "../../src/api/refusals.ts";
 import { describeReleaseMix } from "../../src/api/release-mix.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
-import { mentionsExpiredCertificate, mentionsHostMismatch } from "../../src/protocol/host-mismatch.ts";
 import { explainError } from "../connection/errors.ts";
 
 export type View =
@@ -37,16 +35,18 @@ export type Survey =
 const ERROR_LABELS: Readonly<Record<string, string>> = {
   "replica-stopped": "stopped",
   "replica-unreachable": "does not respond",
+  "certificate-expired": "certificate expired",
+  "wrong-key": "wrong key or CA",
 };
 
-async function viewOf(client: Client, name: string): Promise<View> {
+async function viewOf(client: Client, name: string, overview: Overview | undefined): Promise<View> {
   try {
     return { name, health: await client.health(name) };
   } catch (error) {
     if (!(error instanceof ClientError) || error.code === "unreachable") throw error;
-    if (mentionsExpiredCertificate(error.message)) return { name, trouble: "certificate expired" };
-    if (mentionsHostMismatch(error.message)) return { name, trouble: "wrong key or CA" };
-    return { name, trouble: ERROR_LABELS[error.code] ?? error.message };
+    const seen = overview?.replicas.find(({ node_id }) => node_id === name);
+    const mismatch = seen && "mismatch" in seen ? seen.mismatch : undefined;
+    return { name, trouble: ERROR_LABELS[mismatch ?? error.code] ?? error.message };
   }
 }
 
@@ -62,7 +62,7 @@ export async function survey(url: string, client: Client): Promise<Survey> {
       client.cluster.get(),
       client.overview().catch(() => undefined),
     ]);
-    const replicas = await Promise.all(group.members.map(({ node_id }) => viewOf(client, node_id)));
+    const replicas = await Promise.all(group.members.map(({ node_id }) => viewOf(client, node_id, overview)));
     const availability: Availability = overview
       ? availabilityOf(overview)
       : { state: "unknown", leader: group.leader ?? undefined };
@@ -116,7 +116,8 @@ function summaryOf({ health, group, overview, availability: { state }, replicas 
   const mix = overview && describeReleaseMix(overview);
   if (mix !== undefined) return `unhealthy: ${mix}`;
   const { degraded, warnings, file_store_error, operation_store_error } = group;
-  const refusals = otherRefusals(group);
+  // An outage of the file store is listed last.
+  const refusals = (group.refusals ?? []).slice(0, file_store_error === undefined ? undefined : -1);
   if (state === "no-quorum" && health.status !== "unhealthy")
     return "unhealthy: a quorum of replicas cannot be reached";
   if (statusOf(health) !== "healthy") return statusOf(health);

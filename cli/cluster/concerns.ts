@@ -1,6 +1,7 @@
 /** The problems that `workers` and `status` list first on a terminal, like the dashboard's "Needs attention". */
 import { sentence } from "../../process/sentence.ts";
-import { concernsOf, type Concern as SharedConcern } from "../../src/api/concerns.ts";
+import { blockerOf } from "../../src/api/blockers.ts";
+import type { Finding } from "../../src/api/findings/finding.ts";
 import type { Overview } from "../../src/api/overview.ts";
 import { plural } from "../../src/api/quantities.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
@@ -18,11 +19,22 @@ export interface Concern {
 
 const CONCERNS_MAX = 8;
 
-/** Words a concern for a terminal, and adds the command that helps with it. */
-export function forTerminal(concern: SharedConcern): Concern {
-  const { title, details } = concern;
-  if (concern.kind !== "blocker") return { title: sentence(title), details: details.map(sentence) };
-  const { kind, circuit, repair } = concern.blocker;
+/** Words a finding for a terminal, and adds the command that helps with it. */
+export function forTerminal(finding: Finding, overview: Overview): Concern {
+  const { code, subject, title, details } = finding;
+  const blocker = blockerOf(finding, overview);
+  if (blocker === undefined) {
+    const step: NextStep = [
+      `list the failed ${subject} tasks`,
+      `tasks --circuit ${shellWord(subject)} --status failed`,
+    ];
+    return {
+      title: sentence(title),
+      details: details.map(sentence),
+      ...(code === "circuit-failing" && { step }),
+    };
+  }
+  const { kind, circuit, repair } = blocker;
   if (kind === "paused")
     return {
       title: `The circuit ${title}.`,
@@ -40,9 +52,9 @@ export function forTerminal(concern: SharedConcern): Concern {
 
 /** Describes the circuits whose tasks can't be proved until somebody acts. */
 export function queueConcerns(overview: Overview): readonly Concern[] {
-  return concernsOf(overview)
-    .filter(({ kind }) => kind === "blocker")
-    .map(forTerminal);
+  return overview.findings
+    .filter((finding) => finding.code === "circuit-failing" || blockerOf(finding, overview) !== undefined)
+    .map((finding) => forTerminal(finding, overview));
 }
 
 /** Finds concerns in the overview. Being unable to read it is a concern too, and doesn't fail the command. */

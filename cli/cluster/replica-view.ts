@@ -1,7 +1,7 @@
 /** Renders the replicas on a terminal, for `status`. */
 
 import type { Health, Status } from "../../src/api/cluster.ts";
-import { concernsOf } from "../../src/api/concerns.ts";
+import type { FindingCode } from "../../src/api/findings/finding.ts";
 import type { Overview } from "../../src/api/overview.ts";
 import { fittedTable } from "../terminal/fitted-table.ts";
 import { type Concern, forTerminal } from "./concerns.ts";
@@ -47,9 +47,11 @@ export function replicaConcerns(reports: readonly ReplicaReport[], isLocal: bool
   });
 }
 
-/** Lists the cluster's concerns, except those about replicas and workers, which `status` reports in more detail. */
+/** `status` reports replicas and workers in more detail, and isn't a monitor that must see everything. */
+const LEFT_OUT: readonly FindingCode[] = ["replica-down", "worker-failing", "pools-lost", "partial-view"];
+
 export function clusterConcerns(overview: Overview): readonly Concern[] {
-  return concernsOf(overview)
-    .filter(({ kind }) => kind !== "replica" && kind !== "worker" && kind !== "lost-pools")
-    .map(forTerminal);
+  return overview.findings
+    .filter(({ code }) => !LEFT_OUT.includes(code))
+    .map((finding) => forTerminal(finding, overview));
 }

@@ -3,7 +3,6 @@
 import type { Command } from "commander";
 import { Problem } from "../../process/problem.ts";
 import type { Health } from "../../src/api/cluster.ts";
-import { concernsOf } from "../../src/api/concerns.ts";
 import { plural } from "../../src/api/quantities.ts";
 import type { WorkerView } from "../../src/api/workers.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
@@ -112,20 +111,12 @@ async function showStatus(target: TargetFlags): Promise<void> {
 /** Prints only what needs attention, and fails if any of it is urgent. */
 async function checkStatus(target: TargetFlags): Promise<void> {
   const overview = await clientFor(target).overview();
-  const concerns = concernsOf(overview).toSorted(
-    (one, other) => Number(other.isUrgent) - Number(one.isUrgent),
-  );
-  const urgent = concerns.filter(({ isUrgent }) => isUrgent).length;
-  if (target.json)
-    printJson({
-      concerns: concerns.map(({ title, details, isUrgent }) => ({ title, details, urgent: isUrgent })),
-    });
-  else if (concerns.length > 0) printWithConcerns(concerns.map(forTerminal), [], target);
+  const { findings } = overview;
+  const concerns = findings.map((finding) => forTerminal(finding, overview));
+  if (target.json) printJson({ concerns: findings });
+  else if (concerns.length > 0) printWithConcerns(concerns, [], target);
+  const urgent = findings.filter((finding) => finding.urgent).length;
   if (urgent > 0) throw new Problem(`${plural(urgent, "problem needs", "problems need")} attention.`);
-  if (overview.tasks === undefined)
-    throw new Problem(
-      "This token can't see all tasks, so it can't tell whether any are stuck. Use an operator's token.",
-    );
   if (!target.json) print(concerns.length === 0 ? "Nothing needs attention." : "Nothing is urgent.");
 }
 

@@ -3,7 +3,7 @@
  * The dashboard and the CLI both show this verdict. It rests on what the replicas have just reported, and a
  * missing field counts as unknown.
  */
-import type { AnsweringReplica, Overview, ReplicaOverview } from "./overview.ts";
+import type { AnsweringReplica, OverviewFacts, ReplicaOverview } from "./overview.ts";
 
 export type Availability =
   /**
@@ -34,11 +34,11 @@ export function usableVoters(replicas: readonly ReplicaOverview[]): readonly Ans
   return voters.length === 1 ? voters : voters.filter((voter) => !isCutOff(voter));
 }
 
-export function quorumOf({ quorum, replicas }: Pick<Overview, "quorum" | "replicas">): number {
+export function quorumOf({ quorum, replicas }: Pick<OverviewFacts, "quorum" | "replicas">): number {
   return quorum ?? Math.floor(replicas.length / 2) + 1;
 }
 
-export function availabilityOf(overview: Overview): Availability {
+export function availabilityOf(overview: OverviewFacts): Availability {
   const { replicas, voters = replicas.length, failures_tolerated_now } = overview;
   if (replicas.length < voters) return { state: "unknown", leader: overview.leader };
   const usable = usableVoters(replicas);
@@ -64,7 +64,7 @@ export function rejectsWrites({ state }: Availability): boolean {
 }
 
 /** Returns the leader, but only if it has a quorum. An idle replica keeps claiming leadership until it wakes. */
-export function leaderOf(overview: Overview): string | undefined {
+export function leaderOf(overview: OverviewFacts): string | undefined {
   const availability = availabilityOf(overview);
   return "leader" in availability ? availability.leader : undefined;
 }

@@ -1,5 +1,6 @@
 /** Finds what is preventing tasks from being proved, for the CLI and the dashboard. */
-import type { CircuitOverview, Overview } from "./overview.ts";
+import type { Finding, FindingCode } from "./findings/finding.ts";
+import type { CircuitOverview, OverviewFacts } from "./overview.ts";
 import { plural } from "./quantities.ts";
 
 export interface Blocker extends Pick<CircuitOverview, "repair" | "draining_pools" | "lost_pools"> {
@@ -15,11 +16,18 @@ export interface Blocker extends Pick<CircuitOverview, "repair" | "draining_pool
   readonly tasks: number;
 }
 
+export const BLOCKER_CODES: Readonly<Record<Blocker["kind"], FindingCode>> = {
+  paused: "circuit-paused",
+  "no-worker": "no-worker",
+  unmatched: "tasks-unmatched",
+  repair: "workers-broken",
+};
+
 /**
  * Returns the blockers, starting with the one that affects the most tasks. Scheduled tasks aren't blocked,
  * because they don't need a worker yet.
  */
-export function blockersOf({ circuits = {}, tasks: counts }: Overview): readonly Blocker[] {
+export function blockersOf({ circuits = {}, tasks: counts }: OverviewFacts): readonly Blocker[] {
   return Object.entries(circuits)
     .flatMap(([circuit, load]): Blocker[] => {
       const { waiting, delayed = 0, leased, unmatched = 0, slots, paused, repair } = load;
@@ -67,7 +75,7 @@ export function blockerText(blocker: Blocker): { readonly text: string; readonly
     case "unmatched":
       return {
         text: `${plural(tasks, `${circuit} task matches`, `${circuit} tasks match`)} no worker`,
-        detail: `No worker has the required labels or capabilities${absent ? `, and ${absent}` : ""}.`,
+        detail: `No worker has the labels, capabilities or sealing key that they need${absent ? `, and ${absent}` : ""}.`,
       };
     case "repair":
       return { text: `${wait} for a repair`, detail: repair?.error ?? "Its recent attempts failed." };
@@ -75,7 +83,7 @@ export function blockerText(blocker: Blocker): { readonly text: string; readonly
 }
 
 /** Returns the blockers, and then the circuits that are paused although no task is waiting. */
-export function blockersAndPauses(overview: Overview): readonly Blocker[] {
+export function blockersAndPauses(overview: OverviewFacts): readonly Blocker[] {
   const idle = Object.entries(overview.circuits ?? {}).filter(
     ([, load]) => load.paused && load.waiting === 0,
   );
@@ -83,4 +91,11 @@ export function blockersAndPauses(overview: Overview): readonly Blocker[] {
     ...blockersOf(overview),
     ...idle.map(([circuit]): Blocker => ({ kind: "paused", circuit, tasks: 0 })),
   ];
+}
+
+/** Returns the blocker that a finding reports, if any, so that a view can add links or commands. */
+export function blockerOf({ code, subject }: Finding, overview: OverviewFacts): Blocker | undefined {
+  return blockersAndPauses(overview).find(
+    ({ kind, circuit }) => BLOCKER_CODES[kind] === code && circuit === subject,
+  );
 }

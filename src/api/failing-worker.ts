@@ -3,28 +3,38 @@ import { FAILING_THRESHOLD } from "../state-machine/records.ts";
 import { headline } from "./headline.ts";
 import type { WorkerView } from "./workers.ts";
 
+type Failing = NonNullable<WorkerView["failing"]>;
+
 /**
- * Whether the error blames the circuit's files. A pool only reports these codes after ruling out a problem with
- * its own machine.
+ * Returns what the last error blames, if that isn't the machine. A pool only reports a mismatch after ruling out
+ * a problem with its own machine.
  */
-const isMismatch = (error = ""): boolean => /^(wasm-mismatch|mismatch-deferred):/.test(error);
+function otherCause({ failures, final_errors = 0, error = "" }: Failing): string | undefined {
+  if (/^(wasm-mismatch|mismatch-deferred):/.test(error)) return "a circuit's files";
+  const isInput = error.startsWith("invalid-input:") && failures - final_errors < FAILING_THRESHOLD;
+  return isInput ? "a task's input" : undefined;
+}
 
 /**
  * Whether to display the worker's state as failing. A single machine fault isn't enough, and only produces a
  * note below the state.
  */
 export function isFlagged({ failing, state }: Pick<WorkerView, "failing" | "state">): boolean {
-  return state !== "dead" && (failing?.failures ?? 0) >= FAILING_THRESHOLD && !isMismatch(failing?.error);
+  return (
+    state !== "dead" && failing !== undefined && failing.failures >= FAILING_THRESHOLD && !otherCause(failing)
+  );
 }
 
-export function failingText({ failures, final_errors, error }: NonNullable<WorkerView["failing"]>): string {
+export function failingText(failing: Failing): string {
+  const { failures, final_errors, error } = failing;
   const attempts = failures === 1 ? "Its last attempt" : `Its last ${failures} attempts`;
   const effect =
     final_errors === undefined
       ? "Tasks that no other worker can prove will wait until it is fixed."
       : `${final_errors} of these tasks failed permanently. If their inputs are valid, fix the worker and retry them.`;
   const last = error === undefined ? "" : ` Last error: ${headline(error)}`;
-  if (isMismatch(error)) return `${attempts} failed, most recently because of a circuit's files.${last}`;
+  const cause = otherCause(failing);
+  if (cause !== undefined) return `${attempts} failed, most recently because of ${cause}.${last}`;
   return `${attempts} failed. ${effect}${last}`;
 }
 

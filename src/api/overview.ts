@@ -1,6 +1,7 @@
 /** Schemas for the overview, which describes the replicas, the queue and the workers in a single response. */
 import * as z from "zod";
 import { time } from "./fields.ts";
+import type { Finding, FindingCode } from "./findings/finding.ts";
 import { taskStatus } from "./tasks.ts";
 
 const count = z.number();
@@ -70,12 +71,16 @@ const unresponsiveReplica = z.object({
   node_id: z.string(),
   address: responsiveReplica.shape.address,
   ...problemFields,
+  mismatch: z
+    .enum(["certificate-expired", "wrong-key"])
+    .optional()
+    .describe("Present if the host is running, but it and the router can't authenticate each other."),
 });
 
 const replicaOverview = z
   .union([responsiveReplica, unresponsiveReplica])
   .describe(
-    "For a replica that doesn't respond or isn't participating in the cluster, only `node_id`, `address`, `problem` and `detail` are present.",
+    "For a replica that doesn't respond or isn't participating in the cluster, only `node_id`, `address`, `problem`, `detail` and `mismatch` are present.",
   );
 /** One replica's status. Use `"role" in replica` to check whether it responded. */
 export type ReplicaOverview = z.output<typeof replicaOverview>;
@@ -149,11 +154,32 @@ export const operationStoreError = z
     "Present if new operations fail because their store is full. `warnings` has the same text. Until an upgrade is finalized, only `warnings` reports this.",
   );
 
+const finding: z.ZodType<Finding> = z
+  .object({
+    // This isn't an enumeration, because a later release may add codes.
+    code: z
+      .string()
+      .describe(
+        "The finding's [stable code](reference/health.md#what-needs-attention).",
+      ) as z.ZodType<FindingCode>,
+    urgent: z.boolean().describe("Whether somebody must act."),
+    subject: z.string().describe("The name of a replica, circuit, worker or setting, or else `cluster`."),
+    title: z.string().describe("One line for people. Its wording can change."),
+    details: z.array(z.string()),
+  })
+  .meta({ id: "Finding" });
+
 export const overview = z
   .object({
     now: time.describe("The router's clock."),
     version: z.string().describe("Version of the router."),
     cluster_id: z.string(),
+    findings: z.array(finding).describe("What needs attention, starting with the urgent findings."),
+    sees_all: z
+      .boolean()
+      .describe(
+        "Whether the token sees all tasks and workers, and the totals. A separate tenant and a token that is limited to some circuits don't.",
+      ),
     source: z
       .string()
       .optional()
@@ -224,7 +250,13 @@ export const overview = z
       )
       .optional()
       .describe(
-        "Workers that have failed at least ten consecutive attempts, including those with final errors, with no accepted proof or restart since. Lists up to ten, with the most failures first. With `TENANTS=separate`, only operators see them.",
+        "Workers that have failed at least ten consecutive attempts, including those with final errors, with no accepted proof or restart since. Omits those whose errors are due to invalid inputs or a failing circuit. Lists up to ten, with the most failures first. With `TENANTS=separate`, only operators see them.",
+      ),
+    failing_circuits: z
+      .array(z.string())
+      .optional()
+      .describe(
+        "Registered circuits that have never had a proof, and of which at least ten tasks have failed in the last day. Visible to those who see `tasks`.",
       ),
     capacity: z
       .object({ total: count, used: count, available: count })
@@ -245,3 +277,5 @@ export const overview = z
   })
   .meta({ id: "Overview" });
 export type Overview = z.output<typeof overview>;
+/** The part of the overview from which its findings are derived. */
+export type OverviewFacts = Omit<Overview, "findings" | "warnings" | "request_id">;

@@ -131,6 +131,8 @@ export interface Problem {
   /** Sent as `Retry-After` with status 429 or 503, in whole seconds. The default is 1 s. */
   readonly retry_after_ms?: number;
   readonly headers?: Readonly<Record<string, string>>;
+  /** Set if the router and a running host can't authenticate each other. It isn't part of the response. */
+  readonly mismatch?: "certificate-expired" | "wrong-key" | undefined;
   /** Additional fields of the response. */
   readonly extra?: Readonly<Record<string, unknown>>;
 }

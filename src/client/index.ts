@@ -1,6 +1,7 @@
 /** A typed client for the HTTP API. It only requires `fetch`, plus `WebSocket` for work notifications. */
 
 export type { ListedFile, StoredFile } from "../api/files.ts";
+export type { Finding, FindingCode } from "../api/findings/finding.ts";
 export type { FinishedMessage } from "../api/finished-message.ts";
 export { parseExactJson } from "../api/json-file.ts";
 export type { OperationBatchItem, OperationBatchResult, OperationsSubmitted } from "../api/operations.ts";

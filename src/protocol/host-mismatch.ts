@@ -14,7 +14,8 @@ const REMEDY =
 const UNTRUSTED_CA = /invalid peer certificate: (?:UnknownIssuer|BadSignature)/;
 const PEER_EXPIRED = /invalid peer certificate: (?:Expired|certificate expired)/;
 const OWN_EXPIRED = /received fatal alert: CertificateExpired/;
-const RENEWAL = "Renew it with `sudo troika hosts install` on that host: see docs/security.md#certificates";
+const RENEWAL =
+  "Renew it with `sudo troika hosts install` on that host: see docs/certificates.md#certificates";
 const LOG_EVERY_MS = 60_000;
 
 export class HostMismatch extends Error {}
@@ -24,13 +25,6 @@ export class HostMismatch extends Error {}
  * another cluster.
  */
 export class ExpiredCertificate extends HostMismatch {}
-
-/** Whether an error message reports an expired host certificate. */
-export const mentionsExpiredCertificate = (text: string): boolean => text.includes(RENEWAL);
-
-/** Whether `text` contains the message of a {@link HostMismatch}. */
-export const mentionsHostMismatch = (text: string): boolean =>
-  text.includes(REMEDY) || mentionsExpiredCertificate(text);
 
 const loggedAt = new Map<string, number>();
 

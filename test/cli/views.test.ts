@@ -156,7 +156,7 @@ test("workers and status start with the machines that need attention, and show o
     expect(table).toMatch(/^leaving +active, draining +0\/1 /m);
   }
   const check = await outcomeOf("status", "--check", "--url", cluster.url);
-  expect(check.output).toMatch(/^broken failed all recent tasks\.$/m);
+  expect(check.output).toMatch(/^Every broken task has failed\.$/m);
   expect(check.failure).toMatchObject({ message: "1 problem needs attention." });
   expect(await piped("status")).toMatch(/^REPLICA +ROLE +TERM +COMMIT +APPLIED +LOG +PARTITION +ADDRESS\n/);
   expect(await shown(80, "workers", "healthy")).toContain("Circuits: healthy, merkle, ");

@@ -1,4 +1,5 @@
 /** Builds `GET /api/v1/overview` responses for the dashboard tests. */
+import { withFindings } from "../../src/api/findings/previous-release.ts";
 import type { Overview, ReplicaOverview } from "../../src/api/overview.ts";
 import type { RespondingReplica } from "../../src/dashboard/model/replica.ts";
 
@@ -26,9 +27,10 @@ export function absent(number: number, problem: string, detail = "a sentence"): 
   return { node_id: `coordinator-${number}`, problem, detail };
 }
 
-/** Returns an overview of three healthy replicas with no tasks. */
+/** Returns an overview of three healthy replicas with no tasks. By default, its findings follow from `more`. */
 export function overviewOf(more: Partial<Overview> = {}): Overview {
-  return {
+  return withFindings({
+    sees_all: true,
     now: "2026-12-17T12:00:00.000Z",
     version: "0.1.0",
     cluster_id: "troika",
@@ -45,5 +47,5 @@ export function overviewOf(more: Partial<Overview> = {}): Overview {
     replicas: [replica(1, { role: "leader" }), replica(2), replica(3)],
     request_id: "r",
     ...more,
-  };
+  });
 }

@@ -241,6 +241,24 @@ test("a healthy cluster shows its leader and fault tolerance", () => {
   });
 });
 
+test("one stopped replica of five is named, along with how many more may fail", () => {
+  const replicas = [replica(1, { role: "leader" }), ...[2, 3, 4].map((nth) => replica(nth))];
+  expect(verdict({ replicas: [...replicas, absent(5, "replica-stopped")], voters: 5, quorum: 3 })).toEqual({
+    mood: "warning",
+    headline: "coordinator-5 is stopped",
+    detail: "The cluster still works if 1 more replica fails.",
+  });
+});
+
+test.each([false, true])("the headline isn't green while any finding is urgent (idle: %s)", (asleep) => {
+  expect(verdict({ asleep, warnings: ["sending to the FINISHED Queue keeps failing"] })).toEqual({
+    mood: "warning",
+    headline: "1 problem needs attention",
+    detail: "Sending to the FINISHED Queue keeps failing. The cluster still works if 1 of 3 replicas fails.",
+  });
+  expect(verdict({ asleep, failing_circuits: ["vote"] }).headline).toBe("Every vote task has failed");
+});
+
 test("a single replica is healthy, although it can't tolerate a failure", () => {
   const replicas = [replica(1, { role: "leader" })];
   expect(verdict({ replicas, voters: 1, quorum: 1, failures_tolerated_now: 0 })).toMatchObject({

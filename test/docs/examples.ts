@@ -81,6 +81,7 @@ export const TESTED_ELSEWHERE: readonly Exception[] = [
   ["containers", "cp -r node_modules/troika/deploy", "test/package/package.test.ts"],
   ["containers", "printf", "test/package/package.test.ts"],
   ["browser", "node examples/browser/start.ts\n", "test/browser/example.test.ts"],
+  ["deploy", "import { createClient }", "test/docs/monitor.cluster.test.ts"],
   ["testing", "import { startCluster }", "test/package/package.test.ts"],
   ...["cp -r", "npx wrangler dev", "export TROIKA_URL=", "curl "].map(
     (start) => ["workers", start, "test/package/package.test.ts"] as const,

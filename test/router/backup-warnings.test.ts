@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { titlesOf } from "../../src/api/findings/finding.ts";
 import type { ReplicaReport } from "../../src/protocol/rpc.ts";
 import { backupWarnings, lastBackupAt } from "../../src/router/health/backup-warnings.ts";
 
@@ -23,7 +24,7 @@ test.each<[string, readonly Partial<ReplicaReport>[], readonly string[]]>([
   const reported = reports.map(
     (value) => ({ node_id: "n", answered_ms: 1, seen: { ok: true, value: value as ReplicaReport } }) as const,
   );
-  expect(backupWarnings(reported)).toEqual(expected.map((words) => expect.stringContaining(words)));
+  expect(titlesOf(backupWarnings(reported))).toEqual(expected.map((words) => expect.stringContaining(words)));
 });
 
 test.each<[readonly object[], number | undefined]>([

@@ -3,6 +3,7 @@
  * is zero.
  */
 import { expect, test } from "vitest";
+import { notice, urgent } from "../../src/api/findings/finding.ts";
 import type { ReplicaOverview } from "../../src/api/overview.ts";
 import { faultToleranceOf, type GroupView } from "../../src/router/health/fault-tolerance.ts";
 import { absent, replica } from "../dashboard/overviews.ts";
@@ -15,7 +16,7 @@ function tolerance(replicas: readonly ReplicaOverview[], more: Partial<GroupView
     voters: 3,
     quorum: 2,
     failures_tolerated_now: 1,
-    warnings: [],
+    findings: [],
     configured: 3,
   };
   return faultToleranceOf({ ...view, replicas, ...more });
@@ -64,7 +65,18 @@ test.each<[string, readonly ReplicaOverview[], Partial<GroupView>]>([
   [
     "coordinator-3 stores nothing",
     ALL,
-    { failures_tolerated_now: 0, warnings: ["coordinator-3 stores nothing"] },
+    {
+      failures_tolerated_now: 0,
+      findings: [
+        urgent("setting-unknown", "coordinator-1", "a typo"),
+        urgent("replica-stalled", "coordinator-3", "coordinator-3 stores nothing"),
+      ],
+    },
+  ],
+  [
+    "a replica has not caught up yet",
+    ALL,
+    { failures_tolerated_now: 0, findings: [notice("not-finalized", "cluster", "not finalized")] },
   ],
 ])("reports why no more failures can be tolerated: %s", (degraded, replicas, more) => {
   expect(tolerance(replicas, more)).toEqual({ failures_tolerated_now: 0, degraded });

@@ -1,5 +1,6 @@
 /** Tests the warnings about hosts whose settings differ. */
 import { expect, test } from "vitest";
+import { titlesOf } from "../../src/api/findings/finding.ts";
 import type { Reported } from "../../src/router/cluster-client/cluster-client.ts";
 import { settingWarnings } from "../../src/router/health/host-differences.ts";
 
@@ -8,7 +9,7 @@ function warningsFor(...hosts: readonly Readonly<Record<string, string>>[]): rea
     node_id: `coordinator-${nth + 1}`,
     seen: { ok: true, value: { settings } },
   }));
-  return settingWarnings(reports as Reported[]);
+  return titlesOf(settingWarnings(reports as Reported[]));
 }
 
 test("a setting that differs is reported, but not one that only some releases have", () => {

@@ -63,7 +63,12 @@ async function look(client: Client, url: string) {
     troika("cluster", "--json", "--url", url),
   ]);
   const { summary, availability } = JSON.parse(output);
-  const verdict = verdictOf({ overview, at: Date.now() }, { failure: undefined, leaderless_ms: 0 });
+  // These hosts have no backup job, which is no part of their availability.
+  const findings = overview.findings.filter(({ code }) => code !== "backup-missing");
+  const verdict = verdictOf(
+    { overview: { ...overview, findings }, at: Date.now() },
+    { failure: undefined, leaderless_ms: 0 },
+  );
   return { ...verdict, summary: String(summary), state: availability?.state, asleep: overview.asleep };
 }
 

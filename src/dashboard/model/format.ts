@@ -63,9 +63,10 @@ export function replicaNumber(name: string): string {
   return name.replace(/^coordinator-/, "");
 }
 
-/** Joins clauses, such as the API's warnings, into sentences. */
+/** Joins clauses, such as the API's warnings, into sentences. A name such as `coordinator-1` keeps its case. */
 export function sentences(clauses: readonly string[]): string {
   return clauses
-    .map((clause) => `${clause.charAt(0).toUpperCase()}${clause.slice(1).replace(/\.$/, "")}.`)
+    .map((clause) => clause.replace(/^[a-z](?=[a-z']* )/, (first) => first.toUpperCase()))
+    .map((clause) => (/[.?]$/.test(clause) ? clause : `${clause}.`))
     .join(" ");
 }

@@ -27,8 +27,7 @@ export function permissionsOf(session: Session | undefined, overview: Overview |
   const { role, circuits } = session ?? {};
   const may = (access: Access): boolean => session !== undefined && mayCall(access, role);
   const limit = circuits && `limited to ${circuits.join(", ")}`;
-  // The overview omits the totals for a limited token and for a separate tenant.
-  const seesAll = limit === undefined && (overview?.source === undefined || overview.tasks !== undefined);
+  const seesAll = overview?.sees_all ?? limit === undefined;
   return {
     may,
     mayChange: (access, { other_owner }) => may(access) && other_owner === undefined,

@@ -6,9 +6,9 @@
 import { availabilityOf, leaderOf, quorumOf, rejectsWrites } from "../../api/availability.ts";
 import { absentPoolsText, type Blocker, blockersOf } from "../../api/blockers.ts";
 import type { Overview, ReplicaOverview } from "../../api/overview.ts";
-import { otherRefusals } from "../../api/refusals.ts";
 import type { ClientError } from "../../client/index.ts";
-import { clock, count, moment, plural, roughDuration } from "./format.ts";
+import { shownFindings } from "./attention.ts";
+import { clock, count, moment, plural, roughDuration, sentences } from "./format.ts";
 
 export type Mood = "good" | "busy" | "idle" | "warning" | "bad";
 
@@ -76,9 +76,9 @@ function storageDamaged({ replicas }: Overview): Verdict | undefined {
   );
 }
 
-function refusing(overview: Overview): Verdict | undefined {
-  const refusals = otherRefusals(overview);
-  if (refusals.length === 0) return undefined;
+function refusing({ findings }: Overview): Verdict | undefined {
+  const refusals = findings.find(({ code }) => code === "tasks-rejected")?.details;
+  if (refusals === undefined) return undefined;
   return {
     mood: "bad",
     headline: "New tasks are rejected",
@@ -257,22 +257,44 @@ function failing({ failing_workers = [] }: Overview): Verdict | undefined {
   };
 }
 
-function healthy(overview: Overview): Verdict | undefined {
+/** Says how many more replicas may fail. */
+function tolerance(overview: Overview): string {
   const availability = availabilityOf(overview);
-  if (availability.state !== "available") return undefined;
-  const { tolerated: spare } = availability;
-  const { replicas, voters = replicas.length, now, leader_since } = overview;
+  if (!("tolerated" in availability)) return "";
+  const { tolerated } = availability;
+  const { replicas, voters = replicas.length } = overview;
+  if (voters === 1) return "There is only one replica, so the cluster cannot tolerate a failure.";
+  const fail = tolerated === 1 ? "fails" : "fail";
+  return tolerated < Math.floor((voters - 1) / 2)
+    ? `The cluster still works if ${plural(tolerated, "more replica")} ${fail}.`
+    : `The cluster still works if ${tolerated} of ${voters} replicas ${fail}.`;
+}
+
+/** Replaces a good verdict while any finding is urgent. */
+function needsAttention(overview: Overview): Verdict | undefined {
+  const urgent = shownFindings(overview).filter((finding) => finding.urgent);
+  const [first] = urgent;
+  if (first === undefined) return undefined;
+  // Only these titles are short enough for a headline.
+  const isShort = first.code === "replica-down" || first.code === "circuit-failing";
+  const reasons = sentences(urgent.slice(Number(isShort), 2).map(({ title }) => title));
+  return {
+    mood: "warning",
+    headline: isShort ? first.title : `${plural(urgent.length, "problem needs", "problems need")} attention`,
+    detail: `${reasons} ${tolerance(overview)}`.trim(),
+  };
+}
+
+function healthy(overview: Overview): Verdict | undefined {
+  if (availabilityOf(overview).state !== "available") return undefined;
+  const { now, leader_since } = overview;
   const leader = leaderOf(overview);
   const leads =
     leader_since === undefined
       ? "is the leader"
       : `has been the leader for ${roughDuration(Date.parse(now) - Date.parse(leader_since))}`;
-  const may =
-    voters === 1
-      ? "There is only one replica, so the cluster cannot tolerate a failure."
-      : `The cluster still works if ${spare} of ${voters} replicas ${spare === 1 ? "fails" : "fail"}.`;
   const who = leader === undefined ? "The next write elects a leader" : `${leader} ${leads}`;
-  return { mood: "good", headline: "Healthy", detail: `${who}. ${may}` };
+  return { mood: "good", headline: "Healthy", detail: `${who}. ${tolerance(overview)}` };
 }
 
 interface Seen {
@@ -352,7 +374,8 @@ export function verdictOf(
     refusing(overview) ??
     withoutOperations(overview) ??
     blockedTasks(blockers) ??
-    failing(overview);
+    failing(overview) ??
+    (["good", "idle"].includes(availability.mood) ? needsAttention(overview) : undefined);
   // While nothing can be written, the queue's state may be outdated, and nobody could act on it.
   if (concern === undefined || rejectsWrites(availabilityOf(overview))) return availability;
   if (availability.mood === "bad") return { ...availability, also: concern };

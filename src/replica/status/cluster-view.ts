@@ -3,34 +3,30 @@
  * warnings for operators.
  */
 
+import { type Finding, titlesOf } from "../../api/findings/finding.ts";
 import type { ClusterView } from "../../api/members.ts";
-import { NOT_FINALIZED, ONLY_ONE_VOTER } from "../../api/notices.ts";
 import { replicaNames } from "../../config/configuration.ts";
 import { incarnationOf, nameOf } from "../../protocol/replica-id.ts";
 import type { Leadership } from "../../protocol/rpc.ts";
 import { isVoter, majorityOf, type Progress, votersOf } from "../../raft/index.ts";
-import { RULES_VERSION } from "../../state-machine/rules.ts";
-import type { LogClock } from "../consensus/log-clock.ts";
 import type { Engine } from "../engine.ts";
-import { describeLostEntries } from "../membership/lost-entries.ts";
-import { capacityWarnings, fileWarnings } from "./files.ts";
-import { finishedQueueWarning } from "./finished-queue.ts";
+import { idOfView, type MemberView, replicaFindings } from "./findings.ts";
 import { partitionState, type ReplicaView } from "./health.ts";
-import { operationWarning } from "./operations.ts";
 import { refusalsOf } from "./refusals.ts";
 import { tokenPositionOf } from "./tokens.ts";
-
-type MemberView = ClusterView["members"][number];
-
-/**
- * We warn only if log time is at least this far ahead, because a smaller skew corrects itself within seconds.
- */
-const LOG_AHEAD_MS_MIN = 5_000;
 
 export function clusterOf(view: ReplicaView): ClusterView {
   const { name, configuration, engine, declined } = view;
   const { cluster_id } = configuration;
   if (!engine) return { node_id: name, cluster_id, members: [], warnings: [declined?.detail ?? "stopped"] };
+  return clusterAndFindingsOf(view, engine).cluster;
+}
+
+export function clusterAndFindingsOf(
+  view: ReplicaView,
+  engine: Engine,
+): { readonly cluster: ClusterView; readonly findings: readonly Finding[] } {
+  const { name, configuration } = view;
   const { status } = engine.raft;
   const { members } = engine;
   const { leader } = engine.leadership;
@@ -47,13 +43,11 @@ export function clusterOf(view: ReplicaView): ClusterView {
     ).length;
   const leads = status.role === "leader";
   const refusals = refusalsOf(view, engine);
-  const operations = operationWarning(engine.stateMachine.operationSpace, () =>
-    engine.stateMachine.operationSpaceAt(engine.logClock.estimate()),
-  );
-  const isFinalized = engine.allowedRules >= RULES_VERSION;
-  return {
+  const findings = replicaFindings(view, engine, views);
+  const operationsFull = findings.find(({ code }) => code === "operation-store-full");
+  const cluster = {
     node_id: name,
-    cluster_id,
+    cluster_id: configuration.cluster_id,
     leader: leader === undefined ? null : nameOf(leader),
     term: status.term,
     commit_index: status.commit,
@@ -73,23 +67,10 @@ export function clusterOf(view: ReplicaView): ClusterView {
     ...(leads && status.successor !== undefined ? { transferring_to: nameOf(status.successor) } : {}),
     members: [...views],
     ...(refusals.length > 0 && { refusals }),
-    ...(operations?.isFull && { operation_store_error: operations.text }),
-    warnings: [
-      ...warningsOf(views, voters.length, now.type === "joint", configuration.partition_detection_ms),
-      ...stallsOf(views, engine, configuration.partition_detection_ms),
-      ...(leads ? clockWarnings(engine.logClock) : []),
-      ...differencesOf(engine),
-      ...(configuration.typos ?? []),
-      ...fileWarnings(engine.stateMachine.files.usage),
-      ...capacityWarnings(engine.stateMachine.files.usage, configuration),
-      ...[
-        operations?.text,
-        engine.stateMachine.unfinishedImport,
-        finishedQueueWarning(engine, configuration),
-      ].filter((warning) => warning !== undefined),
-      ...(isFinalized ? [] : [NOT_FINALIZED]),
-    ],
+    ...(operationsFull && { operation_store_error: operationsFull.title }),
+    warnings: titlesOf(findings),
   };
+  return { cluster, findings };
 }
 
 /** Reports who the leader is, and whether writes can be committed. */
@@ -134,10 +115,6 @@ function addressesOf({ members, stateMachine }: Engine): Pick<Leadership, "addre
   return Object.keys(addresses).length === 0 ? {} : { addresses };
 }
 
-function idOfView({ node_id, incarnation }: MemberView): string {
-  return `${node_id}.${incarnation}`;
-}
-
 function memberView(view: ReplicaView, engine: Engine, id: string): MemberView {
   const { configuration, now } = view;
   const { status } = engine.raft;
@@ -170,86 +147,4 @@ function memberView(view: ReplicaView, engine: Engine, id: string): MemberView {
     // Null if this replica can't tell, since followers only hear from the leader.
     reachable: known ? own || since - heardAt <= configuration.partition_detection_ms : null,
   };
-}
-
-function seconds(ms: number): string {
-  return `${ms / 1_000} s`;
-}
-
-export function unresponsiveWarning(name: string, timeoutMs: number): string {
-  return `${name} has not responded for more than ${seconds(timeoutMs)}`;
-}
-
-function warningsOf(
-  views: readonly MemberView[],
-  voters: number,
-  joint: boolean,
-  silentMs: number,
-): readonly string[] {
-  const warnings: string[] = [];
-  if (voters === 1) warnings.push(ONLY_ONE_VOTER);
-  else if (voters % 2 === 0 && !joint) {
-    warnings.push(
-      `${voters} voters tolerate no more failures than ${voters - 1}, but need a larger quorum: use an odd number`,
-    );
-  }
-  if (joint)
-    warnings.push(
-      "a membership change is in progress, so writes need a quorum of both the old and the new voters",
-    );
-  for (const member of views) {
-    const { node_id, reachable, role, incarnation } = member;
-    const other = views.some((one) => one !== member && one.node_id === node_id);
-    // Don't warn about an unresponsive replica that is already being replaced.
-    if (reachable === false && (!other || role === "learner"))
-      warnings.push(unresponsiveWarning(node_id, silentMs));
-    if (other && role === "learner") {
-      warnings.push(`${node_id} is being replaced: promoting incarnation ${incarnation} removes the old one`);
-    }
-  }
-  return warnings;
-}
-
-function clockWarnings({ wrong, log_ahead_ms }: LogClock): readonly string[] {
-  const rounded = (ms: number): string => `${Math.round(Math.abs(ms) / 1_000)} s`;
-  const warnings = Array.from(
-    wrong,
-    ([id, ms]) =>
-      `the clock of ${nameOf(id)} is ${rounded(ms)} ${ms > 0 ? "ahead of" : "behind"} the cluster's time: correct it before a second clock drifts`,
-  );
-  if (log_ahead_ms < LOG_AHEAD_MS_MIN) return warnings;
-  return [
-    ...warnings,
-    `the log's time is ${rounded(log_ahead_ms)} ahead of the clocks. For the next ${rounded(2 * log_ahead_ms)}, deadlines before that time expire immediately, and delays and leases take twice as long; see "A wrong clock" in docs/troubleshooting.md`,
-  ];
-}
-
-/** Returns warnings for members that are reachable but aren't storing entries. */
-function stallsOf(
-  views: readonly MemberView[],
-  { members, raft }: Engine,
-  stalledMs: number,
-): readonly string[] {
-  const { status } = raft;
-  return views.flatMap((view) => {
-    if (members.hasLostEntries(idOfView(view))) return describeLostEntries(view.node_id);
-    if (view.reachable === false || !members.stalls(idOfView(view))) return [];
-    const progress = status.role === "leader" ? status.progress.get(idOfView(view)) : undefined;
-    const cause =
-      progress?.type === "snapshot" ? "it is downloading a snapshot" : "check its log for the cause";
-    return `${view.node_id} is responding, but has stored nothing for more than ${seconds(stalledMs)} (it has ${view.match_index} of ${status.lastLog.index} log entries); ${cause}`;
-  });
-}
-
-/** Returns warnings for members whose state has diverged. */
-function differencesOf({ members, agreement }: Engine): readonly string[] {
-  if (agreement.refusal !== undefined) return [agreement.refusal.detail];
-  const verdict = members.states.verdict(members.configuration);
-  if (verdict.type !== "others" && verdict.type !== "undecided") return [];
-  const names = verdict.members.map(nameOf).join(" and ");
-  const what =
-    verdict.type === "others"
-      ? "differs from the majority's, so it won't serve requests until it has copied another replica's state"
-      : "differs from the leader's, and no majority agrees: see docs/troubleshooting.md";
-  return [`the state of ${names} ${what}`];
 }

@@ -1,4 +1,5 @@
 /** Metrics and warnings about the file store. */
+import { CLUSTER, type Finding, urgent } from "../../api/findings/finding.ts";
 import type { Configuration } from "../../config/configuration.ts";
 import { failingTransfers, storeUpMetric } from "../../files/health.ts";
 import { fileStoreOf } from "../../files/index.ts";
@@ -48,12 +49,16 @@ export function storeMetrics(view: ReplicaView): string {
   );
 }
 
-export function fileWarnings(usage: FileUsage | undefined): readonly string[] {
+export function fileWarnings(usage: FileUsage | undefined): readonly Finding[] {
   const { undeleted = 0, error } = usage ?? {};
   if (undeleted === 0) return [];
   const files = undeleted === 1 ? "1 deleted file" : `${undeleted} deleted files`;
   return [
-    `the file store failed to remove ${files} (${error ?? "unknown error"}): see docs/files.md#watch-the-store`,
+    urgent(
+      "files-not-removed",
+      CLUSTER,
+      `the file store failed to remove ${files} (${error ?? "unknown error"}): see docs/files.md#watch-the-store`,
+    ),
   ];
 }
 
@@ -64,12 +69,16 @@ export function fileWarnings(usage: FileUsage | undefined): readonly string[] {
 export function capacityWarnings(
   usage: FileUsage | undefined,
   { file_storage_mb }: Configuration,
-): readonly string[] {
+): readonly Finding[] {
   const { files = 0, bytes = 0 } = usage ?? {};
   const limit = file_storage_mb * 1_000_000;
   const freeBytes = Math.max(0, limit - bytes);
   if (freeBytes >= Math.max(limit / 10, bytes / Math.max(1, files))) return [];
   return [
-    `file storage is almost full, so files larger than ${freeBytes} bytes are rejected: raise FILE_STORAGE_MB, or delete finished tasks that you no longer need`,
+    urgent(
+      "file-storage-low",
+      CLUSTER,
+      `file storage is almost full, so files larger than ${freeBytes} bytes are rejected: raise FILE_STORAGE_MB, or delete finished tasks that you no longer need`,
+    ),
   ];
 }

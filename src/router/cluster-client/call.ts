@@ -4,7 +4,8 @@
  * handled in leader-request.ts.
  */
 
-import { HostMismatch } from "../../protocol/host-mismatch.ts";
+import type { Problem } from "../../api/problem.ts";
+import { ExpiredCertificate, HostMismatch } from "../../protocol/host-mismatch.ts";
 import { decode, type JsonText } from "../../protocol/json-text.ts";
 import type { Declined, ReplicaCalls, ReplicaName, ReplicaStreams } from "../../protocol/rpc.ts";
 import { isOverloaded } from "../../protocol/stubs.ts";
@@ -18,9 +19,11 @@ export type AttemptResult<Value> =
   /** The call failed or its response was unreadable, so its outcome is unknown. */
   | Broken;
 
-interface Broken {
+/** Why a replica can't be reached. */
+export type Unreachable = Pick<Problem, "detail" | "mismatch">;
+
+interface Broken extends Unreachable {
   readonly type: "broken";
-  readonly detail: string;
   /**
    * Set if Cloudflare reports that the replica is overloaded. With `shed`, it dropped the call before
    * delivery, so the call had no effect. With `failed`, the outcome is unknown.
@@ -93,7 +96,10 @@ function resultOf<Value>(response: Value | Declined): AttemptResult<Value> {
 }
 
 function brokenBy(replica: ReplicaName, error: unknown): Broken {
-  if (error instanceof HostMismatch) return { type: "broken", detail: error.message };
+  if (error instanceof HostMismatch) {
+    const mismatch = error instanceof ExpiredCertificate ? "certificate-expired" : "wrong-key";
+    return { type: "broken", detail: error.message, mismatch };
+  }
   const detail = `${replica}: ${error instanceof Error ? error.message : String(error)}`;
   if (!isOverloaded(error)) return { type: "broken", detail };
   // Cloudflare also sets `overloaded` when it resets a Durable Object that has run out of memory or storage

@@ -12,9 +12,10 @@
  * - If the platform reports that a replica is overloaded, we don't call it again. If that replica is the
  *   leader, we tell the client to retry later.
  */
+
 import { NODE_ID } from "../../api/constants.ts";
 import type { Declined, ReplicaName } from "../../protocol/rpc.ts";
-import type { AttemptResult } from "./call.ts";
+import type { AttemptResult, Unreachable } from "./call.ts";
 import type { Found, LeaderHint } from "./find-leader.ts";
 import { nextFreeTime } from "./pacing.ts";
 import { overloaded, type Unanswered } from "./problems.ts";
@@ -94,7 +95,7 @@ interface Evidence {
   readonly place?: Extract<Declined, { readonly type: "outcome-unknown" }>["place"];
   readonly declined?: Unavailable;
   /** Why the last call failed. A later `not-leader` response clears it. */
-  readonly broken?: string | undefined;
+  readonly broken?: Unreachable | undefined;
   /**
    * Whether the last probe that got a response found a working leader. A failed call resets it to undefined.
    */
@@ -296,7 +297,7 @@ function evidenceOf(failure: Failure, { writes }: SearchRules): Evidence {
       return { maybeHappened: true, ...(failure.place && { place: failure.place }) };
     case "broken":
       return {
-        ...(failure.overloaded === undefined && { broken: failure.detail }),
+        ...(failure.overloaded === undefined && { broken: failure }),
         ...(writes && failure.overloaded !== "shed" && { maybeHappened: true }),
       };
   }
@@ -393,7 +394,7 @@ function exhausted(search: Search, rules: SearchRules): Unanswered {
   }
   const isUnresponsive = broken !== undefined || search.inFlight.length > 0;
   if (only === true && first !== undefined && declined === undefined && isUnresponsive)
-    return { type: "unreachable", replica: first, detail: broken ?? "timed out" };
+    return { detail: "timed out", ...broken, type: "unreachable", replica: first };
   if (declined !== undefined && declined.code !== "no-leader") return declined;
   // Don't report a mere timeout as `no-leader`, which would send the operator looking for a lost quorum.
   if (hasLeader ?? search.failures === 0) {

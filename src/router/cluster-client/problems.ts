@@ -1,14 +1,14 @@
 /** Converts failed calls to the replicas into HTTP problem responses (RFC 9457) for the client. */
 import { type Problem, problem } from "../../api/problem.ts";
-import { mentionsHostMismatch } from "../../protocol/host-mismatch.ts";
 import type { Declined, ReplicaName } from "../../protocol/rpc.ts";
+import type { Unreachable } from "./call.ts";
 
 export type Unanswered =
   | { readonly type: "stopped"; readonly replica: ReplicaName }
   /** The request has had no effect. */
   | Extract<Declined, { readonly type: "unavailable" }>
   /** The request targeted one specific replica, which didn't respond. Nothing was written. */
-  | { readonly type: "unreachable"; readonly replica: ReplicaName; readonly detail: string }
+  | ({ readonly type: "unreachable"; readonly replica: ReplicaName } & Unreachable)
   | (Extract<Declined, { readonly type: "outcome-unknown" }> & { readonly overloaded?: true });
 
 export function overloaded(replica: ReplicaName): Extract<Declined, { readonly type: "unavailable" }> {
@@ -23,11 +23,10 @@ export function stoppedProblem(replica: ReplicaName): Problem {
   );
 }
 
-export function unreachableProblem(replica: ReplicaName, detail: string): Problem {
-  return problem(
-    "replica-unreachable",
-    mentionsHostMismatch(detail) ? detail : `${replica} is not responding (${detail})`,
-  );
+export function unreachableProblem(replica: ReplicaName, { detail, mismatch }: Unreachable): Problem {
+  return mismatch === undefined
+    ? problem("replica-unreachable", `${replica} is not responding (${detail})`)
+    : problem("replica-unreachable", detail, { mismatch });
 }
 
 /**
@@ -38,7 +37,7 @@ export function problemOf(forwarded: Unanswered, { reads }: { readonly reads: bo
     case "stopped":
       return stoppedProblem(forwarded.replica);
     case "unreachable":
-      return unreachableProblem(forwarded.replica, forwarded.detail);
+      return unreachableProblem(forwarded.replica, forwarded);
     case "outcome-unknown":
       return problem(
         "commit-outcome-unknown",

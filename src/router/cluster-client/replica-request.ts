@@ -36,11 +36,11 @@ export function resultOf<Value>(replica: ReplicaName, response: AttemptResult<Va
     case "stopped":
       return { ok: false, problem: stoppedProblem(replica) };
     case "broken":
-      return { ok: false, problem: unreachableProblem(replica, response.detail) };
+      return { ok: false, problem: unreachableProblem(replica, response) };
     case "unavailable":
       return { ok: false, problem: problem(response.code, response.detail) };
     default:
-      return { ok: false, problem: unreachableProblem(replica, `it returned ${response.type}`) };
+      return { ok: false, problem: unreachableProblem(replica, { detail: `it returned ${response.type}` }) };
   }
 }
 
@@ -58,9 +58,9 @@ export async function setFault(
     const options = { request_id, timeout_ms: Math.max(1, deadline - Date.now()) };
     const response = await startAttempt(transport, replica, "/fault", encode(fault), options).result;
     if (response.type === "answer") return { ok: true, value: response.value.result };
-    const detail = response.type === "broken" ? response.detail : `it returned ${response.type}`;
+    const cause = response.type === "broken" ? response : { detail: `it returned ${response.type}` };
     if (Date.now() + FAULT_RETRY_DELAY_MS >= deadline) {
-      return { ok: false, problem: unreachableProblem(replica, detail) };
+      return { ok: false, problem: unreachableProblem(replica, cause) };
     }
     await sleep(FAULT_RETRY_DELAY_MS);
   }

@@ -2,8 +2,8 @@
  * Tests this host's file store, and compares it with those of the other members. Each test writes to the
  * bucket, so its result is cached. The store's health also follows the routers' real transfers.
  */
+import { CLUSTER, type Finding, notice } from "../../api/findings/finding.ts";
 import { KEEPS_VERSIONS } from "../../api/notices.ts";
-import { filesUnavailable } from "../../api/refusals.ts";
 import type { Configuration } from "../../config/configuration.ts";
 import type { Role } from "../../config/tokens.ts";
 import { failingTransfers, storeUpMetric } from "../../files/health.ts";
@@ -131,7 +131,7 @@ async function differingStores(
 /** Combines the tests of the hosts' stores with the outcomes of real transfers. */
 export async function storeHealth(
   ...[context, reported, purpose]: Parameters<typeof differingStores>
-): Promise<Stores & { readonly warnings: readonly string[] }> {
+): Promise<Stores & { readonly warnings: readonly Finding[] }> {
   const { configuration } = context;
   const tested = await differingStores(context, reported, purpose);
   const reports = reported.flatMap(({ seen }) => (seen.ok ? seen.value : []));
@@ -142,9 +142,16 @@ export async function storeHealth(
   return {
     ...tested,
     error,
-    refusals: [...tested.refusals, ...(error === undefined ? [] : [filesUnavailable(error)])],
-    warnings: keepsVersions ? [KEEPS_VERSIONS] : [],
+    warnings: keepsVersions ? [notice("bucket-keeps-versions", CLUSTER, KEEPS_VERSIONS)] : [],
   };
+}
+
+/**
+ * Returns the entry in `refusals` for an outage of the store. It affects only tasks with files, but health checks
+ * that read only that list must notice it.
+ */
+export function outageRefusals({ error }: Stores): readonly string[] {
+  return error === undefined ? [] : [`their files cannot be stored or read: ${error}`];
 }
 
 /** Renders a host's `troika_file_store_up`. It has a value once the first test of the store has finished. */

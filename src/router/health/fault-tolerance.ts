@@ -3,13 +3,15 @@
  * failure, and an idle leader never does, so we also check which replicas respond to the router.
  */
 import { isCutOff, usableVoters } from "../../api/availability.ts";
+import type { Finding, FindingCode } from "../../api/findings/finding.ts";
 import type { Overview, ReplicaOverview } from "../../api/overview.ts";
 
 /** We report a follower that hasn't heard from the leader for this long. */
 const SILENT_MS = 5_000;
 
-export interface GroupView
-  extends Pick<Overview, "asleep" | "voters" | "quorum" | "failures_tolerated_now" | "warnings"> {
+export interface GroupView extends Pick<Overview, "asleep" | "voters" | "quorum" | "failures_tolerated_now"> {
+  /** What the most up-to-date replica reports. */
+  readonly findings: readonly Finding[];
   /** One entry per member. */
   readonly replicas: readonly ReplicaOverview[];
   /** Number of replicas in the configuration of the deployment. */
@@ -44,8 +46,16 @@ const ABSENT: Readonly<Record<string, readonly [one: string, several: string]>> 
   "storage-lost": ["has lost its storage: replace it", "have lost their storage: replace them"],
 };
 
+/** The findings that can be why a replica that responds doesn't count toward the quorum. */
+const CAUSES: readonly FindingCode[] = [
+  "replica-silent",
+  "replica-stalled",
+  "state-differs",
+  "membership-changing",
+];
+
 /** Explains why the cluster can't tolerate another failure, and how to fix that. */
-function degradedReason({ replicas, voters = replicas.length, configured, warnings }: GroupView): string {
+function degradedReason({ replicas, voters = replicas.length, configured, findings }: GroupView): string {
   const absent = replicas.filter((replica) => !("role" in replica));
   if (absent.length > 0) {
     const [first, ...others] = new Set(absent.map(({ problem = "" }) => problem));
@@ -68,7 +78,7 @@ function degradedReason({ replicas, voters = replicas.length, configured, warnin
   const cutOff = replicas.filter(isCutOff);
   if (cutOff.length > 0)
     return `${names(cutOff)} ${cutOff.length === 1 ? "is" : "are"} cut off from the other replicas`;
-  return warnings[0] ?? "a replica has not caught up yet";
+  return findings.find(({ code }) => CAUSES.includes(code))?.title ?? "a replica has not caught up yet";
 }
 
 function names(replicas: readonly ReplicaOverview[]): string {

@@ -79,7 +79,7 @@ export async function verifyProofFile(
 
   const verifying = semaphore.run<Result<ProofVerdict>>(async () => {
     if (!(await context.memory.reserve(bytes))) return TOO_BUSY;
-    const read = await awaitStore(context, bytesOf(context, found.value));
+    const read = await awaitStore(context, bytesOf(context, found.value), "reads");
     if (!read.ok) return read;
     const pauseMs = PAUSE_HEARTBEATS * context.configuration.heartbeat_ms;
     try {

@@ -9,6 +9,7 @@ import { consecutiveFailures, type Instant, isDoubted, isFailing, type WorkerRec
 import type { WorkerTraits } from "../scheduling/needs.ts";
 import { Tally } from "../scheduling/tally.ts";
 import type { State } from "../state/state.ts";
+import { isBlameless } from "./blame.ts";
 import { failingOf } from "./tasks-and-workers.ts";
 
 export interface Workload {
@@ -52,7 +53,7 @@ export function workloads(state: State, now: Instant, targetMs: number): Readonl
     Array.from(tasksByCircuit(state, now), ([circuit, tasks]): [string, Workload] => {
       const usualMs = state.runMs(circuit);
       const wantedSlots = estimateWantedSlots(tasks, usualMs ?? targetMs, targetMs);
-      const broken = brokenWorker(state, circuit);
+      const broken = brokenWorker(state, circuit, now);
       if (broken !== undefined) return [circuit, { wanted_slots: wantedSlots, broken }];
       const finishMs = estimateFinishMs(tasks, usualMs, workingSlots(state, circuit));
       return [circuit, { wanted_slots: wantedSlots, ...(finishMs !== undefined && { finish_ms: finishMs }) }];
@@ -70,7 +71,7 @@ const BROKEN_THRESHOLD = 2;
  * If all of a circuit's workers appear to be broken, returns the worst one. We read only that worker's last
  * failed task, because an entire fleet can be broken.
  */
-function brokenWorker(state: State, circuit: string): Workload["broken"] {
+function brokenWorker(state: State, circuit: string, now: Instant): Workload["broken"] {
   let worst: WorkerRecord | undefined;
   for (const worker of state.capacity.serving(circuit, "")) {
     if (consecutiveFailures(worker) < BROKEN_THRESHOLD) return undefined;
@@ -83,7 +84,8 @@ function brokenWorker(state: State, circuit: string): Workload["broken"] {
   const failsIt =
     worst.streaks?.some(([name]) => name === circuit) ||
     state.task(failing?.task_id ?? "")?.circuit === circuit;
-  return failing && failsIt ? { worker_id: worst.worker_id, error: failing.error } : undefined;
+  if (!failing || !failsIt || isBlameless(state, worst, now)) return undefined;
+  return { worker_id: worst.worker_id, error: failing.error };
 }
 
 function workingSlots({ capacity }: State, circuit: string): number {

@@ -85,8 +85,8 @@ export const finalizing: readonly Mutation[] = [
   {
     id: "cluster-does-not-remind",
     fault: "`troika cluster` does not remind the operator to finalize",
-    file: "src/replica/status/cluster-view.ts",
-    before: "? [] : [NOT_FINALIZED]",
+    file: "src/replica/status/findings.ts",
+    before: '? [] : [notice("not-finalized", CLUSTER, NOT_FINALIZED)]',
     after: "? [] : []",
     killer: unfinalized("`cluster --check` passes, but reminds the operator to finalize"),
   },

@@ -5,8 +5,8 @@
 
 import type { ComponentChildren } from "preact";
 import { useEffect, useRef } from "preact/hooks";
-import { absentPoolsText, type Blocker, blockerText } from "../../../api/blockers.ts";
-import { type Concern, concernsOf } from "../../../api/concerns.ts";
+import { absentPoolsText, type Blocker, blockerOf, blockerText } from "../../../api/blockers.ts";
+import type { Finding } from "../../../api/findings/finding.ts";
 import type { Overview, ReplicaOverview } from "../../../api/overview.ts";
 import { FAILED_MAX, RECENT_MS, readFailures } from "../../live/failures.ts";
 import { injectFault } from "../../live/faults.ts";
@@ -15,8 +15,15 @@ import { faultsRefused, permissions } from "../../live/permission.ts";
 import { useQuery, useSlowQuery } from "../../live/query.ts";
 import { client, session } from "../../live/session.ts";
 import { ownBlockers } from "../../live/verdict.ts";
-import { blockersAmong, detailOf, failureGroups, namesOf, shownGroups } from "../../model/attention.ts";
-import { dayAndClock, plural } from "../../model/format.ts";
+import {
+  blockersAmong,
+  detailOf,
+  failureGroups,
+  namesOf,
+  shownFindings,
+  shownGroups,
+} from "../../model/attention.ts";
+import { dayAndClock, plural, sentences } from "../../model/format.ts";
 import { sum } from "../../model/history.ts";
 import { problemOf } from "../../model/replica.ts";
 import { PROVING, WAITING } from "../../model/tasks/phases.ts";
@@ -24,6 +31,7 @@ import { href } from "../../routes.ts";
 import { Age, Panel } from "../basics.tsx";
 import { PartlyHidden } from "../hidden.tsx";
 import { Icon, type IconName } from "../icon.tsx";
+import { Prose } from "../prose.tsx";
 
 const GROUPS_MAX = 4;
 
@@ -231,71 +239,66 @@ function BlockerItem(blocker: Blocker) {
   );
 }
 
-function ConcernItem({ concern }: { readonly concern: Concern }) {
-  const { title } = concern;
-  const detail = concern.details.join(" ") || undefined;
-  switch (concern.kind) {
-    case "service":
+function FindingItem({ finding, seen }: { readonly finding: Finding; readonly seen: Overview }) {
+  const { code, subject, title, details } = finding;
+  const blocker = blockerOf(finding, seen);
+  if (blocker !== undefined) return <BlockerItem {...blocker} />;
+  const detail = details.length === 0 ? undefined : <Prose text={sentences(details)} />;
+  const linked = (to: string, text: ComponentChildren = detail) => (
+    <Item icon="cross" tone="failed" detail={text}>
+      <a href={to}>{title}</a>
+    </Item>
+  );
+  switch (code) {
+    case "no-quorum":
+    case "no-leader":
+    case "no-fault-tolerance":
+    case "tasks-rejected":
       // The headline shows it.
       return null;
-    case "store":
+    case "replica-down": {
+      const replica = seen.replicas.find(({ node_id }) => node_id === subject);
       return (
-        <Item icon="cross" tone="failed" detail={detail}>
-          {title}
-        </Item>
-      );
-    case "warning":
-      return (
-        <Item icon="warning" tone="waiting" detail={detail}>
-          {title}
-        </Item>
-      );
-    case "blocker":
-      return <BlockerItem {...concern.blocker} />;
-    case "replica": {
-      const { replica } = concern;
-      return (
-        <Item icon="cross" tone="failed" detail={<ReplicaProblem replica={replica} />}>
+        <Item icon="cross" tone="failed" detail={replica && <ReplicaProblem replica={replica} />}>
           <a href={href("cluster")}>{title}</a>
-          {replica.address?.startsWith("http") && ` at ${replica.address}`}
+          {replica?.address?.startsWith("http") && ` at ${replica.address}`}
         </Item>
       );
     }
-    case "worker":
-      return (
-        <Item icon="warning" tone="failed" detail="Its page shows the tasks and the last error.">
-          <a href={href("provers", concern.worker_id)}>{title}</a>
-        </Item>
-      );
-    case "lost-pools":
+    case "circuit-failing":
+      return linked(href("tasks", undefined, { status: "failed", circuit: subject }));
+    case "worker-failing":
+      return linked(href("provers", subject), "Its page shows the tasks and the last error.");
+    case "pools-lost":
+      return linked(href("provers", undefined, { state: "dead" }));
+    case "file-store-failing":
       return (
         <Item icon="cross" tone="failed" detail={detail}>
-          <a href={href("provers", undefined, { state: "dead" })}>{title}</a>
+          {title}
+        </Item>
+      );
+    default:
+      return (
+        <Item icon="warning" tone="waiting" detail={detail}>
+          <Prose text={sentences([title])} />
         </Item>
       );
   }
 }
 
-/** A blocker's title counts its tasks, so as a key it would replace a focused link whenever the count changes. */
-const keyOf = (concern: Concern): string =>
-  concern.kind === "blocker" ? `${concern.blocker.kind} ${concern.blocker.circuit}` : concern.title;
-
-/** The concerns that every token can see and that affect its tasks. The others are for operators. */
-const SHARED_CONCERNS: readonly Concern["kind"][] = ["store", "replica"];
-
 export function Attention({ seen }: { readonly seen: Overview }) {
   const { tasks, workers, source } = seen;
   const { seesAll } = permissions.value;
-  const concerns = concernsOf(seen).filter(({ kind }) => seesAll || SHARED_CONCERNS.includes(kind));
+  const groups = Map.groupBy(shownFindings(seen), ({ code, subject }) => `${code} ${subject}`);
   return (
     <Panel title="Needs attention" name="problems">
       <ul class="attention">
         {ownBlockers.value.map((blocker) => (
           <BlockerItem key={`${blocker.kind} ${blocker.circuit}`} {...blocker} />
         ))}
-        {concerns.map((concern) => (
-          <ConcernItem key={keyOf(concern)} concern={concern} />
-        ))}
+        {Array.from(groups, ([key, findings]) =>
+          findings.map((finding, nth) => <FindingItem key={`${key} ${nth}`} finding={finding} seen={seen} />),
+        ).flat()}
         {source !== undefined && tasks?.failed !== 0 && <Failures />}
         {source !== undefined && seen.backlog?.tasks !== 0 && <OpenTasks />}
         {seesAll && (workers?.suspect ?? 0) > 0 && <UnresponsiveWorkers />}

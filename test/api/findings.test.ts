@@ -1,9 +1,9 @@
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
-import { concernsOf, WORKER_WAIT_MS_MAX } from "../../src/api/concerns.ts";
+import { FINDING_CODES, notice, urgent } from "../../src/api/findings/finding.ts";
+import { findingsOf, WORKER_WAIT_MS_MAX } from "../../src/api/findings/list.ts";
 import { NOT_FINALIZED, ONLY_ONE_VOTER } from "../../src/api/notices.ts";
 import type { CircuitOverview, Overview } from "../../src/api/overview.ts";
-import { filesUnavailable } from "../../src/api/refusals.ts";
 import { absent, overviewOf, replica } from "../dashboard/overviews.ts";
 
 const NOW = Date.parse(overviewOf().now);
@@ -16,9 +16,9 @@ function waiting(ms: number, more: Partial<CircuitOverview> = {}): Partial<Overv
 }
 
 const found = (more: Partial<Overview>) =>
-  concernsOf(overviewOf(more)).map(({ title, isUrgent }) => [title, isUrgent]);
+  overviewOf(more).findings.map(({ title, urgent }) => [title, urgent]);
 
-test("a healthy cluster has no concerns", () => {
+test("a healthy cluster has no findings", () => {
   expect(found({})).toEqual([]);
 });
 
@@ -28,7 +28,11 @@ test.each<[title: string, isUrgent: boolean, Partial<Overview>]>([
   ["1 vote task matches no worker", true, waiting(WORKER_WAIT_MS_MAX, { slots: 1, unmatched: 1 })],
   ["1 vote task is waiting for a repair", true, waiting(0, { slots: 1, repair: { worker_id: "w" } })],
   ["vote is paused", false, waiting(WORKER_WAIT_MS_MAX, { paused: true })],
-  ["The file store is unavailable", true, { file_store_error: "403", refusals: [filesUnavailable("403")] }],
+  [
+    "The file store is unavailable",
+    true,
+    { file_store_error: "403", refusals: ["their files cannot be stored or read: 403"] },
+  ],
   ["New tasks are being rejected", true, { refusals: ["the backlog is full"] }],
   ["the backup is overdue", true, { warnings: ["the backup is overdue"] }],
   [NOT_FINALIZED, false, { warnings: [NOT_FINALIZED] }],
@@ -39,7 +43,7 @@ test.each<[title: string, isUrgent: boolean, Partial<Overview>]>([
   expect(found(more)).toEqual([[title, isUrgent]]);
 });
 
-test("tasks that wait behind others for a busy worker are no concern", () => {
+test("tasks that wait behind others for a busy worker are no finding", () => {
   expect(found(waiting(2 * WORKER_WAIT_MS_MAX, { slots: 1, leased: 1 }))).toEqual([]);
 });
 
@@ -62,6 +66,27 @@ test("an absent replica is reported once", () => {
   expect(found({ replicas, warnings: ["silent"], unresponsive: { "coordinator-3": "silent" } })).toEqual([
     ["coordinator-3 is not responding", true],
   ]);
+});
+
+test("a warning's urgency and its repeats don't depend on its wording", () => {
+  const replicas = [replica(1, { role: "leader" }), replica(2), absent(3, "replica-unreachable")];
+  const warnings = [
+    notice("not-finalized", "cluster", "reworded"),
+    urgent("replica-silent", "coordinator-3", "reworded"),
+    urgent("replica-silent", "coordinator-2", ONLY_ONE_VOTER),
+  ];
+  expect(findingsOf(overviewOf({ replicas }), warnings)).toMatchObject([
+    { code: "replica-down", subject: "coordinator-3", urgent: true },
+    { code: "replica-silent", subject: "coordinator-2", urgent: true },
+    { code: "not-finalized", urgent: false },
+  ]);
+});
+
+test("the reference lists every code", () => {
+  const page = readFileSync(new URL("../../docs/reference/health.md", import.meta.url), "utf8");
+  const [, section = ""] = /## What needs attention(.*?)\n## /s.exec(page) ?? [];
+  const listed = Array.from(section.matchAll(/^\| `([a-z-]+)` \|/gm), ([, code]) => code);
+  expect(listed).toEqual(FINDING_CODES);
 });
 
 test("tasks may wait for a worker as long as the alert allows", () => {
