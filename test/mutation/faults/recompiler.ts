@@ -148,8 +148,8 @@ export const recompiler: readonly Mutation[] = [
     id: "recompiler-accepts-any-library",
     fault: "a calculator with different arithmetic is recompiled",
     file: "worker-sim/prover/recompiler/circom-module.ts",
-    before: "LIBRARY_HASHES.includes(",
-    after: "Boolean(",
+    before: 'LIBRARIES.get(hash.digest("hex").slice(0, 32))',
+    after: '"bn128"',
     killer: test(DIFFERENTIAL, "rejects %s"),
   },
   {

@@ -7,9 +7,13 @@ import { join } from "node:path";
 import { bytesToNumberLE } from "@noble/curves/utils.js";
 import { readSignals } from "../../../src/proofs/inputs/signal-input.ts";
 import { loadCalculator } from "../../../worker-sim/prover/calculator/calculator.ts";
-import { ELEMENT_BYTES, WITNESS_HEAD_BYTES } from "../../../worker-sim/prover/files/binary-files.ts";
+import { CURVES, perCurve } from "../../../worker-sim/prover/common/curve-parameters.ts";
+import {
+  type CurveName,
+  ELEMENT_BYTES,
+  WITNESS_HEAD_BYTES,
+} from "../../../worker-sim/prover/files/binary-files.ts";
 import { recompile } from "../../../worker-sim/prover/recompiler/recompile.ts";
-import { P } from "../../../worker-sim/prover/recompiler/representation.ts";
 import type { Random } from "../../proofs/random.ts";
 
 const PACKAGES = join(import.meta.dirname, "../../../node_modules");
@@ -18,7 +22,11 @@ const PACKAGES = join(import.meta.dirname, "../../../node_modules");
  * Compiles a circom program, and returns its wasm witness calculator. Optimizations are off, so the witness
  * contains every signal. The source may include files from `circomlib/`.
  */
-export function compileCircom(source: string, compiler = join(PACKAGES, "circom2/cli.js")): Buffer {
+export function compileCircom(
+  source: string,
+  prime = "bn128",
+  compiler = join(PACKAGES, "circom2/cli.js"),
+): Buffer {
   // circom runs in WASI, and can open only files below its working directory.
   const cwd = mkdtempSync(join(tmpdir(), "troika-circom-"));
   try {
@@ -27,7 +35,9 @@ export function compileCircom(source: string, compiler = join(PACKAGES, "circom2
       cpSync(join(PACKAGES, "circomlib/circuits"), join(cwd, "circomlib"), { recursive: true });
     // The circom compiler is itself WebAssembly. Use --liftoff-only, because for programs this small, V8
     // would spend longer optimizing the compiler than running it.
-    execFileSync(process.execPath, ["--liftoff-only", compiler, "main.circom", "--wasm", "--O0"], {
+    // Early versions of circom have no --prime.
+    const options = ["--wasm", "--O0", ...(prime === "bn128" ? [] : ["--prime", prime])];
+    execFileSync(process.execPath, ["--liftoff-only", compiler, "main.circom", ...options], {
       cwd,
       stdio: "pipe",
     });
@@ -65,30 +75,29 @@ export async function calculatorPair(wasm: Uint8Array): Promise<CalculatorPair> 
   return { original, recompiled, difference };
 }
 
-const reduced = (value: bigint): bigint => ((value % P) + P) % P;
-const POWERS = [1, 6, 12, 30, 31, 32, 59, 60, 62, 63, 64, 126, 127, 128, 192, 252, 253].map(
-  (n) => 1n << BigInt(n),
-);
+const reduced = (value: bigint, prime: bigint): bigint => ((value % prime) + prime) % prime;
 
 /** The values at which either calculator changes its representation or its algorithm, and their neighbors. */
-export const EDGE_VALUES: readonly bigint[] = [
-  ...new Set(
-    [0n, 60n, 254n, P / 2n, ...POWERS]
-      .flatMap((n) => [n - 1n, n, n + 1n])
-      .flatMap((n) => [n, -n].map(reduced)),
-  ),
-];
+export const edgeValues: (curve: CurveName) => readonly bigint[] = perCurve((curve) => {
+  const { ORDER, BITS } = CURVES[curve].Fr;
+  const exponents = [1, 6, 12, 30, 31, 32, 59, 60, 62, 63, 64, 126, 127, 128, 192, 252, 253, BITS - 1];
+  const values = [0n, 60n, BigInt(BITS), ORDER / 2n, ...exponents.map((n) => 1n << BigInt(n))]
+    .flatMap((n) => [n - 1n, n, n + 1n])
+    .flatMap((n) => [reduced(n, ORDER), reduced(-n, ORDER)]);
+  return [...new Set(values)];
+});
 
-export function randomElement({ pick, below, bigBelow }: Random): bigint {
-  const power = 1n << BigInt(below(255));
+export function randomElement({ pick, below, bigBelow }: Random, curve: CurveName): bigint {
+  const { ORDER, BITS } = CURVES[curve].Fr;
+  const power = 1n << BigInt(below(BITS + 1));
   const magnitude = pick([
     bigBelow(4n),
     bigBelow(300n),
-    pick(EDGE_VALUES),
+    pick(edgeValues(curve)),
     power - bigBelow(2n),
     bigBelow(power),
     bigBelow(1n << 64n),
-    bigBelow(P),
+    bigBelow(ORDER),
   ]);
-  return reduced(pick([1n, 1n, 1n, -1n]) * magnitude);
+  return reduced(pick([1n, 1n, 1n, -1n]) * magnitude, ORDER);
 }

@@ -361,7 +361,8 @@ test("a calculator is recompiled only after it has run for recompileAfterMs", as
 });
 
 test("the recompiler's thread reports an unrecognized calculator, and can be aborted", async () => {
-  const { wasm } = circuitFiles("mul", { protocol: "groth16", curve: "bls12381" });
+  const wasm = join(directory, "pallas.wasm");
+  writeFileSync(wasm, compileCircom(TWIN, "pallas"));
   const abort = new AbortController();
   expect(await recompileInBackground(wasm, abort.signal)).toEqual({
     rejection: "unrecognized field library",

@@ -1,6 +1,7 @@
 // Generates random circom programs, with loops, branches, functions, arrays, components and buses. They
 // accept every input, so that a comparison always covers the entire program.
 
+import type { CurveName } from "../../../worker-sim/prover/files/binary-files.ts";
 import { type Random, seeded } from "../../proofs/random.ts";
 import { calculatorPair, compileCircom, randomElement } from "./differential.ts";
 
@@ -23,12 +24,14 @@ const repeat = (count: number, line: (i: number) => string) =>
 class ProgramGenerator {
   readonly #random: Random;
   readonly #id: number;
+  readonly #curve: CurveName;
   readonly #functions: string[] = [];
   readonly #counters: string[] = [];
 
-  constructor(seed: number) {
+  constructor(seed: number, curve: CurveName) {
     this.#random = seeded(seed);
     this.#id = seed;
+    this.#curve = curve;
   }
 
   #oneOf(...choices: (() => string)[]): string {
@@ -59,7 +62,7 @@ class ProgramGenerator {
     const operand = () => this.#expression(below(depth));
     const [operator, constant, divisor] = [
       pick(WEIGHTED_OPERATORS),
-      randomElement(this.#random),
+      randomElement(this.#random, this.#curve),
       this.#variable(),
     ];
     return this.#oneOf(
@@ -148,7 +151,7 @@ class ProgramGenerator {
     // The two `Part` components sometimes get different parameters. That covers the case in which circom
     // looks up their signals at run time.
     return `function recursive${id}(x, n) {
-        if (n == 0) { return ${randomElement(this.#random)}; }
+        if (n == 0) { return ${randomElement(this.#random, this.#curve)}; }
         return x ${pick(WEIGHTED_OPERATORS)} recursive${id}(x * x + n, n - 1);
       }
       ${functions}
@@ -186,6 +189,7 @@ export interface CompilerOptions {
  * versions on random inputs, and returns any differences between their witnesses.
  */
 export async function compareRandomPrograms(
+  curve: CurveName,
   firstSeed: number,
   count: number,
   { compiler, buses = true }: CompilerOptions = {},
@@ -193,12 +197,12 @@ export async function compareRandomPrograms(
   const instance = (i: number) => `component p${i} = Program${firstSeed + i}(); p${i}.first <== in[${i}][3];
     for (var j = 0; j < 3; j++) { p${i}.others[j] <== in[${i}][j]; }`;
   const source = `pragma circom ${buses ? "2.2.0" : "2.0.0"};
-    ${repeat(count, (i) => new ProgramGenerator(firstSeed + i).generate(buses))}
+    ${repeat(count, (i) => new ProgramGenerator(firstSeed + i, curve).generate(buses))}
     template Main() { signal input in[${count}][4]; ${repeat(count, instance)} }
     component main = Main();`;
-  const { difference } = await calculatorPair(compileCircom(source, compiler));
+  const { difference } = await calculatorPair(compileCircom(source, curve, compiler));
   const generators = Array.from({ length: count }, (_, i) => seeded(firstSeed + i));
   const input = () =>
-    generators.map((random) => Array.from({ length: 4 }, () => String(randomElement(random))));
+    generators.map((random) => Array.from({ length: 4 }, () => String(randomElement(random, curve))));
   return Array.from({ length: INPUTS_PER_PROGRAM }, () => difference({ in: input() }) ?? []).flat();
 }

@@ -1,8 +1,11 @@
 // Compares recompiled calculators with circom's own. `npm run trial -- recompiler` tries many more programs.
 
 import { readFileSync } from "node:fs";
+import { numberToBytesLE } from "@noble/curves/utils.js";
 import { beforeAll, describe, expect, test } from "vitest";
+import { CURVE_NAMES, CURVES } from "../../../worker-sim/prover/common/curve-parameters.ts";
 import { SECTION } from "../../../worker-sim/prover/common/wasm-binary.ts";
+import type { CurveName } from "../../../worker-sim/prover/files/binary-files.ts";
 import { builtInFiles } from "../../../worker-sim/prover/files/built-in-files.ts";
 import { LIBRARY, OPERATORS, parseCalculator } from "../../../worker-sim/prover/recompiler/circom-module.ts";
 import { Unrecognized } from "../../../worker-sim/prover/recompiler/decode.ts";
@@ -14,7 +17,7 @@ import {
   type CalculatorPair,
   calculatorPair,
   compileCircom,
-  EDGE_VALUES,
+  edgeValues,
   randomElement,
 } from "./differential.ts";
 import { OPERATORS_CIRCUIT, operatorsInput, PAIRS } from "./operators.ts";
@@ -23,24 +26,34 @@ import { compareRandomPrograms } from "./programs.ts";
 const SEED = Number(process.env.SEED ?? 1);
 const TIMEOUT_MS = 120_000;
 
-describe("operators", { timeout: TIMEOUT_MS }, () => {
+function expectSameOnRandomValues(pair: CalculatorPair, curve: CurveName, batches: number): void {
+  const random = seeded(SEED);
+  const value = () => randomElement(random, curve);
+  for (let batch = 0; batch < batches; batch++)
+    expect(pair.difference(operatorsInput(value, value))).toBeUndefined();
+}
+
+describe.each(CURVE_NAMES)("operators on %s", { timeout: TIMEOUT_MS }, (curve) => {
   let pair: CalculatorPair;
   beforeAll(async () => {
-    pair = await calculatorPair(compileCircom(OPERATORS_CIRCUIT));
+    pair = await calculatorPair(compileCircom(OPERATORS_CIRCUIT, curve));
   }, TIMEOUT_MS);
 
   test("every operator matches circom's on every pair of edge values", () => {
-    expect(EDGE_VALUES.length).toBeLessThanOrEqual(PAIRS);
-    const edge = (i: number) => EDGE_VALUES[i] ?? 0n;
-    for (const x of EDGE_VALUES)
-      expect(pair.difference(operatorsInput(() => x, edge)), `x = ${x}`).toBeUndefined();
+    const edges = edgeValues(curve);
+    expect(edges.length).toBeLessThanOrEqual(PAIRS);
+    const edge = (i: number) => edges[i] ?? 0n;
+    for (const x of edges) expect(pair.difference(operatorsInput(() => x, edge)), `x = ${x}`).toBeUndefined();
   });
 
   test("every operator matches circom's on random values", () => {
-    const random = seeded(SEED);
-    const value = () => randomElement(random);
-    for (let batch = 0; batch < 30; batch++)
-      expect(pair.difference(operatorsInput(value, value))).toBeUndefined();
+    expectSameOnRandomValues(pair, curve, 30);
+  });
+
+  test("every operator matches that of circom 2.3", async () => {
+    // circom 2.3.0 compiled these files from OPERATORS_CIRCUIT, with --O0.
+    const wasm = readFileSync(new URL(`circom-2.3/operators.${curve}.wasm`, import.meta.url));
+    expectSameOnRandomValues(await calculatorPair(wasm), curve, 5);
   });
 
   test.each([
@@ -54,9 +67,13 @@ describe("operators", { timeout: TIMEOUT_MS }, () => {
   });
 });
 
-test("random programs produce identical witnesses", { timeout: TIMEOUT_MS }, async () => {
-  expect(await compareRandomPrograms(SEED, 5)).toEqual([]);
-});
+test.each(CURVE_NAMES)(
+  "random programs produce identical witnesses on %s",
+  { timeout: TIMEOUT_MS },
+  async (curve) => {
+    expect(await compareRandomPrograms(curve, SEED, 5)).toEqual([]);
+  },
+);
 
 test.each<CircuitName>(["mul", "shapes", "bits", "bus", "busarr", "grid"])(
   "the %s circuit produces an identical witness",
@@ -83,16 +100,25 @@ test("a stack overflow fails instead of overwriting signals", { timeout: TIMEOUT
   expect(() => recompiled({ depth: 28 })).toThrow("out of bounds");
 });
 
-describe("unrecognized calculators", () => {
+describe("recognizing calculators", () => {
   const wasm = readFileSync(circuitFiles("mul").wasm);
   const { functions, importCount, sections } = parseCalculator(wasm);
   const code = sections.get(SECTION.code) ?? expect.unreachable();
   const exported = (name: string) => functions.findIndex(({ exportName }) => exportName === name);
   const callTo = (position: number) => [OP.call, importCount + position];
 
+  /** Returns a copy of the calculator, with some bytes of one function replaced. */
+  function changedAt(position: number, before: readonly number[], after: readonly number[]): Buffer {
+    const body = functions.at(position)?.body ?? Buffer.alloc(0);
+    expect(body.includes(Buffer.from(before))).toBe(true);
+    const changed = Buffer.from(wasm);
+    const start = body.byteOffset - code.byteOffset + wasm.indexOf(code);
+    changed.set(after, start + body.indexOf(Buffer.from(before)));
+    return changed;
+  }
+
   test.each([
     ["a modified library", OPERATORS["+"], [OP.add32], [OP.mul32]],
-    ["a later version of circom", exported("getMinorVersion"), [OP.const32, 2], [OP.const32, 3]],
     [
       "a different way to set inputs",
       exported("setInputSignal"),
@@ -103,11 +129,7 @@ describe("unrecognized calculators", () => {
     ["an unknown instruction", -1, [OP.mul32], [0xfd]],
     ["a template with a different prologue", -1, [OP.const32, 0], [OP.const32, 4]],
   ])("rejects %s", (_, position, before, after) => {
-    const body = functions.at(position)?.body ?? Buffer.alloc(0);
-    expect(body.includes(Buffer.from(before))).toBe(true);
-    const changed = Buffer.from(wasm);
-    const start = body.byteOffset - code.byteOffset + wasm.indexOf(code);
-    changed.set(after, start + body.indexOf(Buffer.from(before)));
+    const changed = changedAt(position, before, after);
     expect(() => recompile(changed)).toThrow(Unrecognized);
   });
 
@@ -121,8 +143,16 @@ describe("unrecognized calculators", () => {
     expect(() => recompile(changed)).toThrow("reuse of a temporary");
   });
 
-  test("rejects a calculator for a different prime field", () => {
-    const other = circuitFiles("mul", { protocol: "groth16", curve: "bls12381" });
-    expect(() => recompile(readFileSync(other.wasm))).toThrow(Unrecognized);
+  test("rejects a library that belongs to another prime", () => {
+    const changed = Buffer.from(wasm);
+    const bytesOf = (curve: CurveName) => numberToBytesLE(CURVES[curve].Fr.ORDER, 32);
+    while (changed.includes(Buffer.from(bytesOf("bn128"))))
+      changed.set(bytesOf("bls12381"), changed.indexOf(bytesOf("bn128")));
+    expect(() => recompile(changed)).toThrow(/^unrecognized field$/);
+  });
+
+  test("accepts known code from any version of circom", async () => {
+    const later = changedAt(exported("getMinorVersion"), [OP.const32, 2], [OP.const32, 63]);
+    expect((await calculatorPair(later)).difference(CIRCUITS.mul.input)).toBeUndefined();
   });
 });

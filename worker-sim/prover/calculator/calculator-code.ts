@@ -98,7 +98,7 @@ const LOCALS = Buffer.from([1, 2, 0x7f]);
 const SAVED_BASE = constant(1_696);
 
 /**
- * Returns the exponentiation code that circom 2.0 to 2.2 emits for 32-byte fields. The functions that it
+ * Returns the exponentiation code that circom 2.0 to 2.3 emits for 32-byte fields. The functions that it
  * calls are at fixed offsets from its own `index`.
  */
 function knownExponentiation(index: number): Buffer {

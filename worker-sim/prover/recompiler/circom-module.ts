@@ -1,14 +1,17 @@
-// Parses a witness calculator, and checks that circom 2.0 to 2.2 generated it for BN254.
+// Parses a witness calculator, and checks that it is code that circom 2 generates for BN254 or BLS12-381. The
+// compiler's version number doesn't matter.
 //
 // Such a module starts with a fixed library of field arithmetic. A small runtime for inputs, outputs and
 // messages follows, and then the circuit's own functions and templates.
 
 import { createHash } from "node:crypto";
 import { bytesToNumberLE } from "@noble/curves/utils.js";
+import { CURVES } from "../common/curve-parameters.ts";
 import { HEAD_BYTES, Reader, SECTION } from "../common/wasm-binary.ts";
+import type { CurveName } from "../files/binary-files.ts";
 import { ANY, match, recognize } from "./decode.ts";
 import { type Code, int32, local, OP, TYPE } from "./instructions.ts";
-import { P, SLOT_BYTES } from "./representation.ts";
+import { SLOT_BYTES } from "./representation.ts";
 
 /**
  * The positions of functions in circom's library. Those before `copy` work on raw integers instead of slots.
@@ -51,11 +54,15 @@ export type Operator = keyof typeof OPERATORS;
 export const isUnary = (operator: Operator): boolean => ["negate", "~", "!"].includes(operator);
 
 /**
- * Truncated SHA-256 hashes of the known builds of circom's library. There is more than one because the number
- * of imports varies, which shifts the function indexes in calls.
+ * The truncated SHA-256 hashes of the known builds of circom's library, with the curve in whose scalar field
+ * each of them works. A field can have several because the number of imports varies, which shifts the
+ * function indexes in calls.
  */
-const LIBRARY_HASHES = ["6f86317cec6964d429f0f1861bccab4d", "9262c5d92077f59e7db7468e9b932c1a"];
-const LATEST_MINOR_VERSION = 2;
+const LIBRARIES = new Map<string, CurveName>([
+  ["6f86317cec6964d429f0f1861bccab4d", "bn128"],
+  ["9262c5d92077f59e7db7468e9b932c1a", "bn128"],
+  ["cfbf1a3337b0d0e5dcce64cdbd7756c1", "bls12381"],
+]);
 const ADDRESS = { stackPointer: 0, prime: 608 };
 
 export interface Segment {
@@ -72,6 +79,8 @@ export interface CircomFunction {
 
 export interface CircomModule {
   readonly sections: ReadonlyMap<number, Buffer>;
+  /** The order of the field. */
+  readonly prime: bigint;
   readonly typeCount: number;
   /** Imports are numbered first, so this is the index of `functions[0]`. */
   readonly importCount: number;
@@ -136,13 +145,13 @@ function matchExport(functions: readonly CircomFunction[], name: string, ...patt
   return found;
 }
 
-function checkCompiler(functions: readonly CircomFunction[]): void {
+/** Recognizes the library, and returns the order of its field. */
+function primeOf(functions: readonly CircomFunction[]): bigint {
   const hash = createHash("sha256");
   for (const { body } of functions.slice(0, LIBRARY.length)) hash.update(body);
-  recognize(LIBRARY_HASHES.includes(hash.digest("hex").slice(0, 32)), "field library");
-  const [major] = matchExport(functions, "getVersion", 0, OP.const32, ANY);
-  const [minor = 0] = matchExport(functions, "getMinorVersion", 0, OP.const32, ANY);
-  recognize(major === 2 && minor <= LATEST_MINOR_VERSION, "version of circom");
+  const curve = LIBRARIES.get(hash.digest("hex").slice(0, 32));
+  recognize(curve, "field library");
+  return CURVES[curve].Fr.ORDER;
 }
 
 /** Parses a copy of the file. Throws `Unrecognized`, or `RangeError` if the file is truncated. */
@@ -159,12 +168,12 @@ export function parseCalculator(file: Uint8Array): CircomModule {
       body,
     };
   });
-  checkCompiler(functions);
+  const prime = primeOf(functions);
 
   const segments = readList(sections.get(SECTION.data), readSegment);
   const segmentAt = (address: number) => segments.findLast((segment) => segment.address === address);
-  const prime = segmentAt(ADDRESS.prime);
-  recognize(prime && bytesToNumberLE(prime.bytes) === P, "field");
+  const storedPrime = segmentAt(ADDRESS.prime);
+  recognize(storedPrime && bytesToNumberLE(storedPrime.bytes) === prime, "field");
   const [stackPointer, constants] = [segmentAt(ADDRESS.stackPointer), segments.at(-1)];
   recognize(stackPointer && constants && constants.bytes.length % SLOT_BYTES === 0, "data");
   recognize(
@@ -182,5 +191,15 @@ export function parseCalculator(file: Uint8Array): CircomModule {
   );
   recognize(witnessList !== undefined && signals !== undefined, "exports");
   const typeCount = parameterCounts.length;
-  return { sections, typeCount, importCount, functions, stackPointer, constants, signals, witnessList };
+  return {
+    sections,
+    prime,
+    typeCount,
+    importCount,
+    functions,
+    stackPointer,
+    constants,
+    signals,
+    witnessList,
+  };
 }

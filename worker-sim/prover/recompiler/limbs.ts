@@ -6,7 +6,7 @@ import {
   and,
   type Code,
   either,
-  type FunctionBuilder,
+  FunctionBuilder,
   geU,
   gtU,
   type Instruction,
@@ -28,7 +28,7 @@ import {
   type Value,
   widen,
 } from "./instructions.ts";
-import { LIMBS_OFFSET, P } from "./representation.ts";
+import { LIMBS_OFFSET } from "./representation.ts";
 
 export type Limbs = readonly Value[];
 
@@ -40,18 +40,31 @@ export function splitConstant(value: bigint, bits: number, count: number): bigin
   return range(count).map((i) => BigInt.asUintN(bits, value >> BigInt(bits * i)));
 }
 
-export const P_LIMBS: Limbs = splitConstant(P, 64, 4);
+/** Builds a function that works modulo the prime P. */
+export class FieldBuilder extends FunctionBuilder {
+  readonly prime: bigint;
+  readonly primeLimbs: Limbs;
+  /** The length of P, which is 254 or 255. */
+  readonly primeBits: number;
+
+  constructor(parameters: number, prime: bigint) {
+    super(parameters);
+    this.prime = prime;
+    this.primeLimbs = splitConstant(prime, 64, 4);
+    this.primeBits = prime.toString(2).length;
+  }
+}
 
 export const loadLimbs = (slot: Code): Limbs => range(4).map((i) => load(slot, LIMBS_OFFSET + 8 * i));
 export const storeLimbs = (slot: Code, x: Limbs): Code =>
   range(4).map((i) => store(slot, LIMBS_OFFSET + 8 * i, at(x, i)));
 
 /** Expands a word into the limbs of the field element that it represents, in the range [0, P). */
-export function unpack(fn: FunctionBuilder, word: Code): Limbs {
+export function unpack(fn: FieldBuilder, word: Code): Limbs {
   const x = fn.letAll([0, 0, 0, 0]);
   // A negative word represents P + word. P's lowest limb exceeds 2^60, so the addition never borrows from a
   // higher limb.
-  const small = P_LIMBS.map((limb, i) => add(and(shr(word, 63), limb), i === 0 ? word : 0));
+  const small = fn.primeLimbs.map((limb, i) => add(and(shr(word, 63), limb), i === 0 ? word : 0));
   fn.if(
     isSmall(word),
     () => fn.setAll(x, small),
@@ -77,11 +90,11 @@ export const addLimbs = carryChain(add, ltU);
 /** Computes x − y. The final carry is 1 if x < y, and 0 otherwise. */
 export const subtractLimbs = carryChain(sub, gtU);
 
-/** Reduces a number below 2P modulo P. */
-export function reduceOnce(fn: FunctionBuilder, x: Limbs): Limbs {
+/** Reduces a number below 2P modulo P. Any such number fits in four limbs, because P is below 2^255. */
+export function reduceOnce(fn: FieldBuilder, x: Limbs): Limbs {
   const result = fn.letAll(x);
-  fn.if(geU(at(result, 3), at(P_LIMBS, 3)), () => {
-    const { limbs, carry } = subtractLimbs(fn, result, P_LIMBS);
+  fn.if(geU(at(result, 3), at(fn.primeLimbs, 3)), () => {
+    const { limbs, carry } = subtractLimbs(fn, result, fn.primeLimbs);
     fn.if(isZero(carry), () => fn.setAll(result, limbs));
   });
   return result;

@@ -1,28 +1,30 @@
 // Copies the witness out of a recompiled calculator's memory.
 
-import { CELL_BYTES, LIMBS_OFFSET, P, SMALL_BITS } from "./representation.ts";
+import { CELL_BYTES, LIMBS_OFFSET, SMALL_BITS } from "./representation.ts";
 
 export interface WitnessLocation {
   /** The address of a list that contains the signal index of each witness value. */
   readonly list: number;
   /** The address of the first signal's cell. */
   readonly cells: number;
+  /** The order P of the field. */
+  readonly prime: bigint;
 }
 
 /** An element is copied as eight 32-bit parts. */
 const PARTS = 8;
-const P_PARTS = Uint32Array.from({ length: PARTS }, (_, i) =>
-  Number(BigInt.asUintN(32, P >> BigInt(32 * i))),
-);
-const [P_LOW = 0, P_HIGH = 0] = P_PARTS;
 const SMALL_HIGH_LIMIT = 1 << (SMALL_BITS - 32);
 
 /** Fills `elements`, which must be all zeros, with 32 little-endian bytes per value. */
 export function copyWitness(
   memory: ArrayBuffer,
-  { list, cells }: WitnessLocation,
+  { list, cells, prime }: WitnessLocation,
   elements: Uint8Array,
 ): void {
+  const primeParts = Uint32Array.from({ length: PARTS }, (_, i) =>
+    Number(BigInt.asUintN(32, prime >> BigInt(32 * i))),
+  );
+  const [primeLow = 0, primeHigh = 0] = primeParts;
   const from = new DataView(memory);
   const to = new Uint32Array(elements.buffer, elements.byteOffset, elements.length / 4);
   for (let at = 0, entry = list; at < to.length; at += PARTS, entry += 4) {
@@ -36,9 +38,9 @@ export function copyWitness(
       to[at + 1] = high;
     } else {
       // P's lowest limb exceeds 2^60, so adding a small negative number changes only that limb.
-      to.set(P_PARTS, at);
-      to[at] = P_LOW + low;
-      to[at + 1] = P_HIGH + high + (P_LOW + low >= 2 ** 32 ? 1 : 0);
+      to.set(primeParts, at);
+      to[at] = primeLow + low;
+      to[at + 1] = primeHigh + high + (primeLow + low >= 2 ** 32 ? 1 : 0);
     }
   }
 }

@@ -2,7 +2,7 @@
 //
 // Start with representation.ts, which explains how field elements become machine words. The steps are:
 //
-// 1. circom-module.ts parses the calculator, and checks that we know its compiler and its field.
+// 1. circom-module.ts parses the calculator, and checks that we know its library and its field.
 // 2. translate.ts rewrites each template and function, and inlines the cases in fast-paths.ts.
 // 3. routines.ts generates the complete operators, from limbs.ts and field.ts.
 // 4. runtime.ts converts the inputs, and read-witness.ts converts the result.
@@ -18,7 +18,7 @@ import { LIBRARY, parseCalculator, type Segment } from "./circom-module.ts";
 import { recognize } from "./decode.ts";
 import { bytesOf, type Code, int32, OP } from "./instructions.ts";
 import type { WitnessLocation } from "./read-witness.ts";
-import { LIMBS_OFFSET, P, planMemory, SLOT_BYTES, wordOfConstant } from "./representation.ts";
+import { LIMBS_OFFSET, planMemory, SLOT_BYTES, wordOfConstant } from "./representation.ts";
 import { ROUTINE_TYPE, routineBodies, SCRATCH_SLOTS } from "./routines.ts";
 import { adaptRuntime, INPUT_COPIER_TYPE, inputCopierBody } from "./runtime.ts";
 import { type Constants, frameOf, translate } from "./translate.ts";
@@ -28,7 +28,6 @@ declare const WebAssembly: { readonly Module: new (bytes: Uint8Array) => object 
 
 /** The flags in the last byte of a slot's header, in circom's format. */
 const FLAG = { long: 0x80, montgomery: 0x40 };
-const FROM_MONTGOMERY = invert(1n << 256n, P);
 /**
  * A rough upper bound on the bytes of machine code per byte of WebAssembly. V8 retains the output of both its
  * baseline and its optimizing compiler.
@@ -44,18 +43,19 @@ export interface Recompiled {
 }
 
 /** Converts the constants' limbs in place, and returns their words. */
-function convertConstants({ address, bytes }: Segment): Constants {
+function convertConstants({ address, bytes }: Segment, prime: bigint): Constants {
+  const fromMontgomery = invert(1n << 256n, prime);
   const words = new Map<number, bigint>();
   for (let at = 0; at < bytes.length; at += SLOT_BYTES) {
     const flags = bytes.readUInt8(at + LIMBS_OFFSET - 1);
     const limbs = bytes.subarray(at + LIMBS_OFFSET, at + SLOT_BYTES);
     const value =
       flags & FLAG.long
-        ? bytesToNumberLE(limbs) * (flags & FLAG.montgomery ? FROM_MONTGOMERY : 1n)
-        : P + BigInt(bytes.readInt32LE(at));
-    const element = value % P;
+        ? bytesToNumberLE(limbs) * (flags & FLAG.montgomery ? fromMontgomery : 1n)
+        : prime + BigInt(bytes.readInt32LE(at));
+    const element = value % prime;
     limbs.set(numberToBytesLE(element, limbs.length));
-    words.set(address + at, wordOfConstant(element, address + at));
+    words.set(address + at, wordOfConstant(element, address + at, prime));
   }
   return words;
 }
@@ -69,16 +69,16 @@ function append(sections: Map<number, Buffer>, id: number, items: Code): void {
 /** Translates and compiles a witness calculator. Throws if it is unrecognized or malformed. */
 export function recompile(original: Uint8Array): Recompiled {
   const circom = parseCalculator(original);
-  const { functions, importCount, typeCount, stackPointer } = circom;
+  const { prime, functions, importCount, typeCount, stackPointer } = circom;
   const dataBytes = stackPointer.bytes.readUInt32LE();
   const frameBytes = functions.reduce((total, source) => total + (frameOf(source)?.bytes ?? 0), 0);
   const layout = planMemory(circom.signals, dataBytes, SCRATCH_SLOTS, frameBytes);
   recognize(layout.pages * PAGE_BYTES < 2 ** 32, "memory size");
   stackPointer.bytes.writeUInt32LE(layout.stack);
-  const constants = convertConstants(circom.constants);
+  const constants = convertConstants(circom.constants, prime);
 
   const inputCopier = importCount + functions.length;
-  const target = { layout, library: importCount, routines: inputCopier + 1 };
+  const target = { prime, layout, library: importCount, routines: inputCopier + 1 };
   const translated = functions.map((source, position) => {
     if (position < LIBRARY.length) return source.body;
     return translate(source, target, constants) ?? adaptRuntime(source, target, inputCopier);
@@ -100,7 +100,7 @@ export function recompile(original: Uint8Array): Recompiled {
   ]);
   return {
     module: new WebAssembly.Module(file),
-    witness: { list: circom.witnessList, cells: layout.cells },
+    witness: { list: circom.witnessList, cells: layout.cells, prime },
     moduleBytes: file.length + MACHINE_CODE_RATIO * code.length,
   };
 }

@@ -1,5 +1,8 @@
 // How a recompiled calculator represents field elements, and where it stores them.
 //
+// P is the order of the scalar field of BN254 or BLS12-381. The recompiler relies on two facts about it: it
+// is between 2^253 and 2^255, and its lowest 64 bits exceed 2^60.
+//
 // circom keeps each signal, variable and temporary value in a 40-byte *slot*, and passes the addresses of
 // slots to its operators. Most values are only bits or counters, so we pass a 64-bit *word* instead:
 //
@@ -24,8 +27,6 @@
 
 import { PAGE_BYTES } from "../common/wasm-binary.ts";
 
-/** The order of BN254's scalar field. */
-export const P = 21888242871839275222246405745257275088548364400416034343698204186575808495617n;
 export const SMALL_BITS = 60;
 export const SMALL_LIMIT = 1n << BigInt(SMALL_BITS);
 /**
@@ -87,7 +88,7 @@ export function cellAt({ signals, cells }: Layout, slot: number): number {
   return (cells + Math.imul(slot - signals, ONE_FIFTH)) >>> 0;
 }
 
-export function wordOfConstant(element: bigint, slot: number): bigint {
+export function wordOfConstant(element: bigint, slot: number, prime: bigint): bigint {
   if (element < SMALL_LIMIT) return element;
-  return element >= P - SMALL_LIMIT ? element - P : CONSTANT_TAG + BigInt(slot);
+  return element >= prime - SMALL_LIMIT ? element - prime : CONSTANT_TAG + BigInt(slot);
 }

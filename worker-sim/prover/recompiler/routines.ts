@@ -17,7 +17,6 @@ import {
   call,
   countOnes,
   eq,
-  FunctionBuilder,
   ge,
   geU,
   gt,
@@ -49,10 +48,10 @@ import {
 import {
   addLimbs,
   at,
+  FieldBuilder,
   integerProduct,
   type Limbs,
   loadLimbs,
-  P_LIMBS,
   range,
   reduceOnce,
   shiftLeft,
@@ -83,7 +82,6 @@ const CACHED_INVERSES = 8_192;
 /** The indexes of the scratch slots. The first three are for calls to circom's library. */
 const SCRATCH = { result: 0, left: 1, right: 2, temporary: 3, inverses: 4 };
 export const SCRATCH_SLOTS = SCRATCH.inverses + CACHED_INVERSES;
-const FIELD_BITS = 254;
 const CELLS_PER_BLOCK = 8;
 /** circom's header for a slot whose limbs aren't in Montgomery form. */
 const LONG_HEADER = 1n << 63n;
@@ -92,6 +90,7 @@ type RoutineName = Operation | "selfPower" | "copyArray" | "product" | "inverse"
 
 /** What generated code needs to know about the module around it. */
 export interface Target {
+  readonly prime: bigint;
   readonly layout: Layout;
   /** The index of the first function of circom's library. */
   readonly library: number;
@@ -103,11 +102,11 @@ export function callRoutine({ routines }: Target, name: RoutineName): Instructio
   return call(routines + NAMES.indexOf(name));
 }
 
-class Routine extends FunctionBuilder {
+class Routine extends FieldBuilder {
   readonly #target: Target;
 
   constructor(target: Target) {
-    super(3);
+    super(3, target.prime);
     this.#target = target;
   }
 
@@ -152,10 +151,10 @@ class Routine extends FunctionBuilder {
   returnElement(x: Limbs): void {
     const [low = 0, ...high] = x;
     this.returnIf(isZero(orAll([shrU(low, SMALL_BITS), ...high])), low);
-    this.if(eq(at(x, 3), at(P_LIMBS, 3)), () => {
-      const negative = this.let(sub(low, at(P_LIMBS, 0)));
+    this.if(eq(at(x, 3), at(this.primeLimbs, 3)), () => {
+      const negative = this.let(sub(low, at(this.primeLimbs, 0)));
       this.returnIf(
-        both(isZero(differingBits(high, P_LIMBS.slice(1))), geU(negative, -SMALL_LIMIT)),
+        both(isZero(differingBits(high, this.primeLimbs.slice(1))), geU(negative, -SMALL_LIMIT)),
         negative,
       );
     });
@@ -191,7 +190,7 @@ function ordering(operator: Operator, test: Instruction): SlowPath {
 function bitwise(combine: Instruction): SlowPath {
   return (fn) => {
     const [x, y] = operands(fn);
-    // One reduction step is enough, because the result is below 2^254, which is less than 2P.
+    // One reduction step is enough, because the result has no more bits than P.
     const combined = x.map((limb, i) => combine(limb, at(y, i)));
     fn.returnElement(reduceOnce(fn, combined));
   };
@@ -199,7 +198,7 @@ function bitwise(combine: Instruction): SlowPath {
 
 function subtract(fn: Routine): void {
   const { limbs, carry } = subtractLimbs(fn, ...operands(fn));
-  fn.if(ne(carry, 0), () => fn.setAll(limbs, addLimbs(fn, limbs, P_LIMBS).limbs));
+  fn.if(ne(carry, 0), () => fn.setAll(limbs, addLimbs(fn, limbs, fn.primeLimbs).limbs));
   fn.returnElement(limbs);
 }
 
@@ -249,7 +248,7 @@ function remainder(fn: Routine): void {
 
 /** Computes `a ** b` by square-and-multiply, starting at the exponent's highest bit. */
 function power(fn: Routine): void {
-  fn.returnIf(both(eq(a, 2), ltU(b, FIELD_BITS)), fn.call("<<", 1, b));
+  fn.returnIf(both(eq(a, 2), ltU(b, fn.primeBits)), fn.call("<<", 1, b));
   fn.if(geU(b, SMALL_LIMIT), () => fn.delegate("**"));
   const [result, bit] = [fn.let(1), fn.let(sub(63, leadingZeros(or(b, 1))))];
   const multiplyBy = (factor: Code) =>
@@ -272,14 +271,15 @@ function selfPower(fn: Routine): void {
 }
 
 function leftShift(fn: Routine): void {
-  fn.if(geU(b, FIELD_BITS), () => fn.delegate("<<"));
+  fn.if(geU(b, fn.primeBits), () => fn.delegate("<<"));
   const shifted = shiftLeft(fn, unpack(fn, a), b);
-  // circom keeps the low 254 bits, and then reduces them.
-  fn.returnElement(reduceOnce(fn, shifted.with(3, and(at(shifted, 3), (1n << 62n) - 1n))));
+  // circom keeps as many bits as P has, and then reduces them.
+  const topMask = (1n << BigInt(fn.primeBits - 3 * 64)) - 1n;
+  fn.returnElement(reduceOnce(fn, shifted.with(3, and(at(shifted, 3), topMask))));
 }
 
 function rightShift(fn: Routine): void {
-  fn.if(geU(b, FIELD_BITS), () => fn.delegate(">>"));
+  fn.if(geU(b, fn.primeBits), () => fn.delegate(">>"));
   fn.returnElement(shiftRight(fn, unpack(fn, a), b));
 }
 
