@@ -5,10 +5,11 @@
 //
 //     node bench/circuits.ts merkle          # through real pools
 //     node bench/circuits.ts sha256 2        # 31,000 constraints per block; the first run generates the key
+//     node bench/circuits.ts poseidon 126    # a chain of N Poseidon hashes, with 517 constraints each
 //     node bench/circuits.ts fitted 1040000  # a synthetic key and witness with N constraints; needs `cc`
 //     node bench/circuits.ts files ZKEY WASM INPUT.json
 //
-// With AGAINST=COMMIT, the last three compare with that commit's built-in prover instead of snarkjs.
+// With AGAINST=COMMIT, the last four compare with that commit's built-in prover instead of snarkjs.
 //
 // To measure one CURVE (bn128 or bls12381) with 2^16 constraints or 2^14 gates:
 //
@@ -33,15 +34,20 @@
 //     node bench/circuits.ts task ZKEY WASM CALCULATOR INPUT.json
 //     node bench/circuits.ts frequent 6      # the same with derived points, plus the cost of deriving them
 //     node bench/circuits.ts frequent ZKEY WASM CALCULATOR INPUT.json  # CALCULATOR may be ""
+//     node bench/circuits.ts frequent-poseidon 126  # the same for N Poseidon hashes, without C++
 //     node bench/circuits.ts against ZKEY WASM INPUT.json  # cold and warm tasks vs. the commit in AGAINST
 //     node bench/circuits.ts witness WASM INPUT.json [CALCULATOR]  # recompiled vs. original vs. C++
 //     node bench/circuits.ts lone 120        # one proof at a time vs. rapidsnark, with N Poseidon hashes
 //     node bench/circuits.ts systems 13      # PLONK and FFLONK vs. Groth16, with N Poseidon hashes
 //     node bench/circuits.ts plonk 26        # PLONK vs. snarkjs in real pools
 //
+// These use BN254 unless a CURVE follows their number, as in `frequent 2 bls12381`: `sha256`, `poseidon`,
+// `memory`, `task`, `frequent`, `frequent-poseidon`, `plonk` and `plonk-cores`. Two blocks or 126 hashes have
+// about 2^16 constraints, and eight blocks or 506 hashes about 2^18.
+//
 // With PLONK, 26 hashes need 2^14 gates, and 105 need 2^16. Set RAPIDSNARK_DIR to include rapidsnark, with
-// its key preloaded, in `task` and `frequent`. `lone` requires that variable. Set AGAINST to include another
-// commit in `frequent`.
+// its key preloaded, in `task` and `frequent` on BN254. `lone` requires that variable. Set AGAINST to include
+// another commit in `frequent` and `frequent-poseidon`.
 //
 // ROUNDS defaults to 5, and TASKS_PER_TURN to two per core. GROTH16_PROVER=built-in-no-avx2 disables AVX2.
 
@@ -56,6 +62,7 @@ import { taskContext } from "../src/proofs/encoding/context.ts";
 import { sampleOf } from "../test/proofs/samples.ts";
 import type { Proved } from "../worker-sim/contract/prover.ts";
 import { CURVE_NAMES } from "../worker-sim/prover/common/curve-parameters.ts";
+import type { CurveName } from "../worker-sim/prover/files/binary-files.ts";
 import { createProver } from "../worker-sim/prover/thread-prover.ts";
 import { compareArithmetic } from "./provers/arithmetic.ts";
 import { compareOnJob, compareOnMerkle, measureMemory } from "./provers/compare.ts";
@@ -68,7 +75,7 @@ import { measureMainThread } from "./provers/main-thread.ts";
 import { measureManyThreads } from "./provers/many-threads.ts";
 import { compareWithOtherCommit } from "./provers/other-commit.ts";
 import { comparePlonkTasks } from "./provers/plonk.ts";
-import { poseidonJob } from "./provers/poseidon-chain.ts";
+import { poseidonJob, poseidonPaths } from "./provers/poseidon-chain.ts";
 import { replayOnManyCores } from "./provers/replay.ts";
 import { sha256Job, sha256Paths } from "./provers/sha256.ts";
 import { compareSystems } from "./provers/systems.ts";
@@ -243,12 +250,21 @@ async function inWorkerd(): Promise<{ readonly run: Run; readonly stop: () => Pr
   return { run, stop: () => miniflare.dispose() };
 }
 
+function curveNamed(operand = "bn128"): CurveName {
+  const curve = CURVE_NAMES.find((name) => name === operand);
+  if (curve === undefined) throw new Error(`The curve must be ${CURVE_NAMES.join(" or ")}.`);
+  return curve;
+}
+
 console.log(`${cpus()[0]?.model}, ${availableParallelism()} cores, Node ${process.version}`);
 const [what, ...operands] = process.argv.slice(2);
 const [blocks, constraints] = [Number(operands[0] ?? 2), Number(operands[0] ?? 1_040_000)];
 const hashes = Number(operands[0] ?? 13);
+const chosenCurve = () => curveNamed(operands[1]);
 if (what === "merkle") await compareOnMerkle();
-else if (what === "sha256") await compareOnJob(`SHA-256, ${blocks} blocks`, sha256Job(blocks));
+else if (what === "sha256") await compareOnJob(`SHA-256, ${blocks} blocks`, sha256Job(blocks, chosenCurve()));
+else if (what === "poseidon")
+  await compareOnJob(`${hashes} Poseidon hashes`, poseidonJob(hashes, "groth16", chosenCurve()));
 else if (what === "fitted") await compareOnJob(`${constraints} constraints`, fittedJob(constraints));
 else if (what === "files") {
   const [zkey = "", wasm = "", input = ""] = operands.map((path) => resolve(path));
@@ -256,8 +272,10 @@ else if (what === "files") {
   await compareOnJob(job.circuit, { ...job, input: JSON.parse(readFileSync(input, "utf8")) });
 } else if (what === "task" || what === "frequent") {
   const [zkey = "", wasm = "", calculator = "", input = ""] =
-    operands.length > 1 ? operands.map((path) => path && resolve(path)) : sha256Paths(blocks);
+    operands.length > 2 ? operands.map((path) => path && resolve(path)) : sha256Paths(blocks, chosenCurve());
   await (what === "task" ? compareWholeTasks : compareFrequentKey)({ zkey, wasm, calculator, input });
+} else if (what === "frequent-poseidon") {
+  await compareFrequentKey({ ...poseidonPaths(hashes, chosenCurve()), calculator: "" });
 } else if (what === "against") {
   const [zkey = "", wasm = "", input = ""] = operands.map((path) => resolve(path));
   await compareWithOtherCommit({ zkey, wasm, calculator: "", input });
@@ -270,15 +288,14 @@ else if (what === "files") {
     throw new Error("Set RAPIDSNARK_DIR to a directory with include/prover.h and lib/librapidsnark.so.");
   await compareLoneProofs(`${hashes} Poseidon hashes`, poseidonJob(hashes, "groth16"), RAPIDSNARK_DIR);
 } else if (what === "curve" || what === "arithmetic") {
-  const curve = CURVE_NAMES.find((name) => name === operands[0]);
-  if (curve === undefined) throw new Error(`The curve must be ${CURVE_NAMES.join(" or ")}.`);
+  const curve = curveNamed(operands[0]);
   await (what === "curve" ? compareOnCurve(curve, operands[1]) : compareArithmetic(curve));
 } else if (what === "systems") await compareSystems(hashes);
-else if (what === "memory") await measureMemory(blocks);
+else if (what === "memory") await measureMemory(blocks, chosenCurve());
 else if (what === "cores") await measureOnAllCores(`${constraints} constraints`, fittedJob(constraints));
-else if (what === "plonk") await comparePlonkTasks(hashes);
+else if (what === "plonk") await comparePlonkTasks(hashes, chosenCurve());
 else if (what === "plonk-cores")
-  await measureOnAllCores(`PLONK, ${hashes} hashes`, poseidonJob(hashes, "plonk"));
+  await measureOnAllCores(`PLONK, ${hashes} hashes`, poseidonJob(hashes, "plonk", chosenCurve()));
 else if (what === "replay")
   await replayOnManyCores(constraints, (operands[1] ?? "1,16,32,96").split(",").map(Number));
 else if (what === "threads") await measureManyThreads(constraints, Number(operands[1] ?? 96));

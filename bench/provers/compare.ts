@@ -14,6 +14,7 @@ import { checkOut } from "../../test/support/checkout.ts";
 import { PRODUCT_TIMING } from "../../test/support/timing.ts";
 import { startWorkerd } from "../../test/support/workerd.ts";
 import { startThreads, type Threads } from "../../worker-sim/prover/dispatch/threads.ts";
+import type { CurveName } from "../../worker-sim/prover/files/binary-files.ts";
 import type { ThreadJob } from "../../worker-sim/prover/thread-job.ts";
 import { lineOf } from "../figure.ts";
 import { startPool } from "../pool.ts";
@@ -198,8 +199,8 @@ export async function compareOnJob(work: string, job: ThreadJob): Promise<void> 
  * five. It then measures the peak with an invalid witness, which triggers the fallback to snarkjs. The thread
  * is told that there is no spare memory, to mimic a fully loaded pool.
  */
-export async function measureMemory(blocks: number): Promise<void> {
-  const job = sha256Job(blocks);
+export async function measureMemory(blocks: number, curve: CurveName): Promise<void> {
+  const job = sha256Job(blocks, curve);
   const status = (name: string) =>
     Number(new RegExp(`${name}:\\s+(\\d+)`).exec(readFileSync("/proc/self/status", "utf8"))?.[1]) / 1_000;
   const before = status("VmRSS");

@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { createClient } from "../../src/client/index.ts";
 import { ready, startCluster } from "../../test/cluster/harness.ts";
 import { addCircuit } from "../../testing/add-circuit.ts";
-import { readProvingKey } from "../../worker-sim/prover/files/binary-files.ts";
+import { type CurveName, readProvingKey } from "../../worker-sim/prover/files/binary-files.ts";
 import { startPool } from "../pool.ts";
 import { type Contender, printComparison, timeInterleaved } from "./compare.ts";
 import { poseidonJob } from "./poseidon-chain.ts";
@@ -20,8 +20,8 @@ import { poseidonJob } from "./poseidon-chain.ts";
 const WARM_UP = Number(process.env.WARM_UP ?? 10);
 const TASK_TIMEOUT_MS = 1_800_000;
 
-export async function comparePlonkTasks(hashes: number): Promise<void> {
-  const { circuit, files } = poseidonJob(hashes, "plonk");
+export async function comparePlonkTasks(hashes: number, curve: CurveName): Promise<void> {
+  const { circuit, files } = poseidonJob(hashes, "plonk", curve);
   const { domain } = await readProvingKey(files.zkey);
   const directory = mkdtempSync(join(tmpdir(), "troika-bench-"));
   const cluster = await startCluster();

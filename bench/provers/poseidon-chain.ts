@@ -46,3 +46,11 @@ export function poseidonJob(hashes: number, system: Protocol, curve: CurveName =
   if (!existsSync(files.zkey)) makeKey(circuit, hashes, system, curve);
   return { circuit, task_id: "bench", input: { in: 7 }, files } satisfies ThreadJob;
 }
+
+/** Builds the circuit for Groth16, and returns the paths of its zkey, its wasm and an input. */
+export function poseidonPaths(hashes: number, curve: CurveName): Record<"zkey" | "wasm" | "input", string> {
+  const { circuit, files, input } = poseidonJob(hashes, "groth16", curve);
+  const path = cachedPath(`${circuit}.json`);
+  writeFileSync(path, JSON.stringify(input));
+  return { ...files, input: path };
+}

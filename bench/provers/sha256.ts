@@ -44,8 +44,8 @@ export function sha256Job(blocks: number, curve: CurveName = "bn128"): ThreadJob
  * Builds the circuit and its C++ witness calculator. Returns the paths of the zkey, the wasm, the calculator
  * and the input.
  */
-export function sha256Paths(blocks: number): readonly string[] {
-  const { circuit, input } = sha256Job(blocks);
+export function sha256Paths(blocks: number, curve: CurveName): readonly string[] {
+  const { circuit, input } = sha256Job(blocks, curve);
   const path = (ending: string) => cachedPath(circuit + ending);
   execFileSync("make", { cwd: path("_cpp") });
   writeFileSync(path(".json"), JSON.stringify(input));
