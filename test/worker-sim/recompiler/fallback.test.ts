@@ -361,11 +361,12 @@ test("a calculator is recompiled only after it has run for recompileAfterMs", as
 });
 
 test("the recompiler's thread reports an unrecognized calculator, and can be aborted", async () => {
+  // The library for this prime has the same code as the one for BLS12-381.
   const wasm = join(directory, "pallas.wasm");
   writeFileSync(wasm, compileCircom(TWIN, "pallas"));
   const abort = new AbortController();
   expect(await recompileInBackground(wasm, abort.signal)).toEqual({
-    rejection: "unrecognized field library",
+    rejection: "unrecognized field",
   });
   const building = recompileInBackground(circuitFiles("mul").wasm, abort.signal);
   abort.abort();

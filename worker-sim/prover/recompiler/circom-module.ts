@@ -145,7 +145,7 @@ function matchExport(functions: readonly CircomFunction[], name: string, ...patt
   return found;
 }
 
-/** Recognizes the library, and returns the order of its field. */
+/** Recognizes the library, and returns the order of the field that we support it for. */
 function primeOf(functions: readonly CircomFunction[]): bigint {
   const hash = createHash("sha256");
   for (const { body } of functions.slice(0, LIBRARY.length)) hash.update(body);
@@ -172,6 +172,7 @@ export function parseCalculator(file: Uint8Array): CircomModule {
 
   const segments = readList(sections.get(SECTION.data), readSegment);
   const segmentAt = (address: number) => segments.findLast((segment) => segment.address === address);
+  // Other primes can have the same library, because it reads most of its constants from memory.
   const storedPrime = segmentAt(ADDRESS.prime);
   recognize(storedPrime && bytesToNumberLE(storedPrime.bytes) === prime, "field");
   const [stackPointer, constants] = [segmentAt(ADDRESS.stackPointer), segments.at(-1)];
