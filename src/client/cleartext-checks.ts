@@ -7,7 +7,7 @@
 import type { PublicSignals } from "../proofs/systems/clear-signals.ts";
 import { ignoring } from "./errors.ts";
 
-interface CircuitSignals {
+export interface CircuitSignals {
   readonly signals: PublicSignals;
   readonly is_noir: boolean;
 }

@@ -12,29 +12,39 @@ export class ClientError extends Error {
    * An API error code, `unreachable` if no address responded, or `unexpected-answer` if the response didn't
    * come from Troika.
    */
-  readonly code: ProblemCode | "unreachable" | "unexpected-answer";
-  /** The HTTP status, or 0 if there was no response. */
-  readonly status: number;
+  declare readonly code: ProblemCode | "unreachable" | "unexpected-answer";
+  /**
+   * What must change for the call to succeed. With `input`, a task's input was rejected. With `outage`, the cluster
+   * is unavailable or busy. Anything else is `usage`, such as a wrong token, address, circuit or option.
+   */
+  declare readonly kind: "input" | "outage" | "usage";
+  /** The HTTP status, or 0 if there was no response or the client refused to send the request. */
+  declare readonly status: number;
   /** Whether the same call may succeed later. */
-  readonly retryable: boolean;
-  readonly request_id: string | undefined;
-  readonly errors: readonly FieldError[];
-  readonly retry_after_ms: number | undefined;
+  declare readonly retryable: boolean;
+  declare readonly request_id: string | undefined;
+  declare readonly errors: readonly FieldError[];
+  declare readonly retry_after_ms: number | undefined;
   /**
    * For `lease-unknown`, identifies the cluster that didn't recognize the lease. It changes when a cluster is
    * recreated for a restore.
    */
-  readonly founding_id: string | undefined;
+  declare readonly founding_id: string | undefined;
   /** For `lease-unknown`, how long ago the cluster finished importing a backup, if it has imported one. */
-  readonly import_age_ms: number | undefined;
+  declare readonly import_age_ms: number | undefined;
   /** For `proof-invalid`, set if a zkVM proof has the wrong program, version or mode. */
-  readonly wrong_prover: true | undefined;
+  declare readonly wrong_prover: true | undefined;
   /** For `proof-invalid`, set if a zkVM proof fails the pairing check, as a proof of another program does. */
-  readonly pairing_failed: true | undefined;
+  declare readonly pairing_failed: true | undefined;
   /** If `operations.batch` failed because items were rejected, the result of every item. */
-  readonly items: readonly OperationBatchResult[] | undefined;
+  declare readonly items: readonly OperationBatchResult[] | undefined;
 
-  constructor(fields: {
+  constructor({
+    message,
+    cause,
+    errors = [],
+    ...fields
+  }: {
     readonly code: ClientError["code"];
     readonly status: number;
     readonly message: string;
@@ -49,18 +59,9 @@ export class ClientError extends Error {
     readonly items?: readonly OperationBatchResult[] | undefined;
     readonly cause?: unknown;
   }) {
-    super(fields.message, { cause: fields.cause });
-    this.code = fields.code;
-    this.status = fields.status;
-    this.retryable = fields.retryable;
-    this.request_id = fields.request_id;
-    this.errors = fields.errors ?? [];
-    this.retry_after_ms = fields.retry_after_ms;
-    this.founding_id = fields.founding_id;
-    this.import_age_ms = fields.import_age_ms;
-    this.wrong_prover = fields.wrong_prover;
-    this.pairing_failed = fields.pairing_failed;
-    this.items = fields.items;
+    super(message, { cause });
+    const kind = fields.retryable && !isUntrusted(cause) ? "outage" : "usage";
+    Object.assign(this, fields, { errors, kind });
   }
 }
 

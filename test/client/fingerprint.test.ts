@@ -15,7 +15,7 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.close());
 
-interface Order extends Partial<Sealing> {
+interface Order extends Partial<Omit<Sealing, "circuit">> {
   readonly circuit?: string;
   readonly input?: object;
   readonly file?: string;
