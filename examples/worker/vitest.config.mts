@@ -6,7 +6,11 @@ export default defineConfig({
     cloudflareTest(async ({ inject }) => ({
       wrangler: { configPath: "wrangler.toml" },
       miniflare: {
-        bindings: { MIGRATIONS: await readD1Migrations("migrations"), TROIKA_LOCAL_URL: "http://localhost" },
+        bindings: {
+          MIGRATIONS: await readD1Migrations("migrations"),
+          POOL_KEY: inject("poolKey"),
+          TROIKA_LOCAL_URL: "http://localhost",
+        },
         // Connect the service binding to the cluster that test/cluster.mts has started.
         serviceBindings: { TROIKA: { external: { address: new URL(inject("troikaUrl")).host, http: {} } } },
       },

@@ -18,11 +18,11 @@ test("the example's cluster is what `troika init` writes, plus the page's bindin
 
 test("the page's staging section repeats the application's bindings, with names of its own", () => {
   const renamed = read("wrangler.toml").replaceAll(/"(proof-orders[\w-]*)"/g, '"$1-staging"');
-  const { services, queues, d1_databases } = parse(renamed);
-  expect(parse(staging)).toEqual({ env: { staging: { services, queues, d1_databases } } });
+  const { vars, services, queues, d1_databases } = parse(renamed);
+  expect(parse(staging)).toEqual({ env: { staging: { vars, services, queues, d1_databases } } });
 });
 
 test("the page's code comes from the example", () => {
   expect(blocks("ts")).toHaveLength(2);
-  for (const code of blocks("ts")) expect(read("index.ts") + read("orders.ts")).toContain(code);
+  for (const code of blocks("ts")) expect(read("index.ts") + read("env.ts")).toContain(code);
 });

@@ -1,16 +1,31 @@
 /** Runs a real cluster and a pool in Node, for the tests that run inside workerd. */
+import { mkdtemp, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { newIdentity } from "troika/client/sealed";
 import { startCluster } from "troika/testing";
 import type { TestProject } from "vitest/node";
 
 declare module "vitest" {
   interface ProvidedContext {
     troikaUrl: string;
+    poolKey: string;
   }
 }
 
 export default async function setUp(project: TestProject) {
-  const cluster = await startCluster({ pool: true, variables: { REPLICAS: "1" } });
-  // Register your own circuit here, with `cluster.addCircuit`.
+  const { identity, recipient } = await newIdentity();
+  const directory = await mkdtemp(join(tmpdir(), "proof-orders-"));
+  const TROIKA_IDENTITY_FILE = join(directory, "pool.key");
+  await writeFile(TROIKA_IDENTITY_FILE, identity, { mode: 0o600 });
+  const cluster = await startCluster({ pool: { TROIKA_IDENTITY_FILE }, variables: { REPLICAS: "1" } });
+  // Register your own circuit here. The second name is for the test that changes the circuit.
+  const files = { wasm: "circuit/factors.wasm", zkey: "circuit/factors.zkey", "sealed-only": true };
+  for (const name of ["factors-v1", "factors-v0"]) await cluster.addCircuit(name, files);
   project.provide("troikaUrl", cluster.url);
-  return cluster.close;
+  project.provide("poolKey", recipient);
+  return async () => {
+    await cluster.close();
+    await rm(directory, { recursive: true });
+  };
 }
