@@ -92,7 +92,7 @@ export function exportCommand(command: Command): void {
 export function importCommand(command: Command): void {
   withModes(command, TARGET_FLAGS, [
     { when: ["--abandon"], takes: [] },
-    { when: [], takes: ["<file>", "--files-only", "--accept-loss", "--reuse-bucket"] },
+    { when: [], takes: ["<file>", "--files-only", "--accept-loss", "--accept-settings", "--reuse-bucket"] },
   ]);
   withTarget(command)
     .argument("[file]", "a backup directory, an export file, or - for standard input")
@@ -101,6 +101,10 @@ export function importCommand(command: Command): void {
       "repair lost or damaged files in a running cluster without changing any other data",
     )
     .option("--accept-loss", "import a backup even if some of its files are missing or damaged")
+    .option(
+      "--accept-settings",
+      "import an export that doesn't record the old cluster's tenants and retention",
+    )
     .option(
       "--reuse-bucket",
       "accept a bucket with another cluster's files; that cluster must be permanently gone",

@@ -1,7 +1,7 @@
 /** The settings of `troika pool`, and the check for misspelled ones. */
 
 import { Problem } from "../../process/problem.ts";
-import { nearMiss } from "../../src/util/closest-match.ts";
+import { refusalText, unknownNames } from "../../src/config/unknown-names.ts";
 
 /**
  * The pool's environment variables and their flags. There is no flag for the token itself, because arguments
@@ -70,13 +70,10 @@ export const SETTINGS: readonly (readonly [variable: string, flag: string, meani
  * must restart unattended, and other programs add to its environment.
  */
 export function refuseNearMisses(env: NodeJS.ProcessEnv, settings: typeof SETTINGS = SETTINGS): void {
-  const unset = settings.map(([variable]) => variable).filter((variable) => env[variable] === undefined);
   const known = ["TROIKA_TOKEN", ...SETTINGS.map(([variable]) => variable)];
-  for (const name of Object.keys(env)) {
-    const meant = known.includes(name) ? undefined : nearMiss(name, unset);
-    if (meant !== undefined)
-      throw new Problem(
-        `The environment variable ${name} is not a setting. Use ${meant} instead, or unset it.`,
-      );
-  }
+  // The pool sets TROIKA_CIRCUIT for its commands, so users export it to test them.
+  const typo = unknownNames(env, known).find(
+    ({ name, meant }) => name !== "TROIKA_CIRCUIT" && settings.some(([variable]) => variable === meant),
+  );
+  if (typo !== undefined) throw new Problem(`The environment variable ${refusalText(typo)}`);
 }

@@ -8,6 +8,7 @@
 import { resolve } from "node:path";
 import type { Unstable_Config as Config, Unstable_RawConfig as RawConfig } from "wrangler";
 import { Problem, UsageProblem } from "../../process/problem.ts";
+import { CRITICAL } from "../project/critical-settings.ts";
 import { prepareProject } from "../project/wrangler.ts";
 import { incompleteEnvironment, unknownEnvironment } from "./environments.ts";
 
@@ -30,8 +31,10 @@ const FLAGS = [
 type Flag = (typeof FLAGS)[number];
 type Flags = Partial<Record<Flag, string[]>>;
 const API_VARIABLES = ["CLOUDFLARE_ACCOUNT_ID", "CLOUDFLARE_API_BASE_URL", "CLOUDFLARE_API_TOKEN"] as const;
-type Variables = Partial<Record<(typeof VARIABLES | typeof API_VARIABLES)[number], string>>;
+type Variables = Partial<Record<(typeof VARIABLES | typeof API_VARIABLES | typeof CRITICAL)[number], string>>;
 const LISTS: readonly Flag[] = ["env-file", "var"];
+/** Wrangler's boolean flags that affect our checks. */
+const SWITCHES = ["dry-run", "keep-vars"];
 const ALIASES: Readonly<Record<string, Flag>> = { c: "config", e: "env" };
 
 export interface DeployTarget {
@@ -52,6 +55,12 @@ export interface DeployTarget {
   readonly account: readonly string[];
   /** Cloudflare API settings from the environment and `.env` files. */
   readonly api: Pick<Variables, (typeof API_VARIABLES)[number]>;
+  /** The critical settings that the environment and `.env` files contain, although they don't reach the Worker. */
+  readonly ambient: Readonly<Record<string, unknown>>;
+  /** Whether the variables that the deployment omits keep their current values. */
+  readonly keepsVars: boolean;
+  /** Whether there are arguments that only wrangler understands. */
+  readonly hasUncheckedArgs: boolean;
   /** The arguments for `wrangler deploy`, without `--config`. */
   readonly args: readonly string[];
 }
@@ -69,7 +78,7 @@ function splitFlags(args: readonly string[]): { readonly flags: Flags; readonly 
     const name = ALIASES[written] ?? written.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
     const flag = FLAGS.find((known) => known === name);
     if (flag === undefined) {
-      rest.push(arg);
+      rest.push(SWITCHES.includes(name) && (inline ?? "true") === "true" ? `--${name}` : arg);
       continue;
     }
     const isList = LISTS.includes(flag);
@@ -97,7 +106,7 @@ async function variablesIn(directory: string, flags: Flags): Promise<Variables> 
   process.env = { ...env, CLOUDFLARE_LOAD_DEV_VARS_FROM_DOT_ENV: "true" };
   try {
     const found = unstable_getVarsForDev(undefined, files, {}, undefined, true, {
-      required: [...VARIABLES, ...API_VARIABLES],
+      required: [...VARIABLES, ...API_VARIABLES, ...CRITICAL],
     });
     return Object.fromEntries(Object.entries(found).map(([name, { value }]) => [name, value]));
   } finally {
@@ -121,6 +130,14 @@ function requireOwnNames(flags: Flags, variables: Variables): void {
   throw new Problem(
     `${set} is set, but --rolling needs to choose the script names. ${remedy}. Nothing was deployed.`,
   );
+}
+
+/** Whether `--keep-vars` is given, and no other argument could turn it off again. */
+function hasKeepVars(args: readonly string[]): boolean {
+  const mentions = args.filter(
+    (arg, at) => /keep-?vars/i.test(arg) || /keep-vars,false/.test(`${args[at - 1]},${arg}`),
+  );
+  return mentions.length > 0 && mentions.every((arg) => arg === "--keep-vars");
 }
 
 /** Reads the configuration, and checks that it describes a Worker with replicas. */
@@ -201,6 +218,9 @@ export async function deployTarget(
     secrets_file: flags["secrets-file"] && resolve(directory, ...flags["secrets-file"]),
     account: ["--config", path, ...written(["cwd", "env", "env-file", "profile"])],
     api: variables,
+    ambient: Object.fromEntries(CRITICAL.map((name) => [name, variables[name]])),
+    keepsVars: config.keep_vars === true || hasKeepVars(rest),
+    hasUncheckedArgs: rest.length > 0,
     args: [...rest, ...written(FLAGS.filter((name) => name !== "config"))],
   };
 }

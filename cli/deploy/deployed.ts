@@ -30,6 +30,8 @@ const binding = z.object({
   type: z.string(),
   name: z.string(),
   text: z.string().nullish(),
+  /** The value of a variable that isn't a string, such as an unquoted number. */
+  json: z.unknown().optional(),
   bucket_name: z.string().optional(),
   queue_name: z.string().optional(),
 });
@@ -44,7 +46,9 @@ export function deployedOf(bindings: readonly z.output<typeof binding>[]): Deplo
     replicas: of("durable_object_namespace")
       .map(({ name }) => name)
       .filter((name) => /^REPLICA(?:_\d+)?$/.test(name)),
-    vars: Object.fromEntries(of("plain_text", "json").map(({ name, text }) => [name, text ?? ""])),
+    vars: Object.fromEntries(
+      of("plain_text", "json").map(({ name, text, json }) => [name, text ?? String(json ?? "")]),
+    ),
     secrets: of("secret_text", "secrets_store_secret").map(({ name }) => name),
     bucket: of("r2_bucket").find(({ name }) => name === "FILES")?.bucket_name,
     queue: of("queue").find(({ name }) => name === "FINISHED")?.queue_name,

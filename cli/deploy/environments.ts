@@ -6,6 +6,7 @@ import { stringify } from "smol-toml";
 import type { Unstable_RawConfig as RawConfig, Unstable_RawEnvironment as Section } from "wrangler";
 import { Problem } from "../../process/problem.ts";
 import { S3_VARIABLES } from "../../src/config/file-store.ts";
+import { defaultOf, isCritical } from "../project/critical-settings.ts";
 
 /** The part of a deployment's target that says where its settings come from. */
 export interface Source {
@@ -93,7 +94,7 @@ export function unknownEnvironment(source: Source, environment: string): Problem
 /**
  * Checks that a new cluster's environment exists, and makes every choice that the top level makes. Some settings,
  * such as the jurisdiction, can't be added later.
- * @param given The variables and secrets to deploy. An empty one is a choice too.
+ * @param given The variables and secrets to deploy.
  */
 export function requireCompleteEnvironment(source: Source, given: Readonly<Record<string, unknown>>): void {
   const { path, raw, environment } = source;
@@ -101,12 +102,16 @@ export function requireCompleteEnvironment(source: Source, given: Readonly<Recor
   const section = raw.env?.[environment];
   if (section === undefined) throw unknownEnvironment(source, environment);
   const subject = `The environment ${environment} of ${path}`;
-  const missing = sharedVariables(raw).filter(([name, value]) => value !== "" && !(name in given));
+  // Only its absence keeps all events.
+  const missing = sharedVariables(raw).flatMap(([name, value]) =>
+    value === "" || name in given || name === "EVENT_RETENTION" ? [] : name,
+  );
+  const defaults = missing.map((name) => `${name} = "${isCritical(name) ? defaultOf(name) : ""}"`);
   if (missing.length > 0)
     throw incompleteEnvironment(
       source,
       environment,
-      `${subject} omits ${missing.map(([name]) => name).join(", ")}, and environments don't inherit variables. To leave one unset, set it to "".`,
+      `${subject} omits ${missing.join(", ")}, and environments don't inherit variables. To use the defaults, write ${defaults.join(", ")}.`,
     );
   const [route] = routesIn(raw);
   if (route !== undefined && (section.routes ?? section.route) === undefined)

@@ -23,6 +23,7 @@ import {
   readVariables,
   requireSafe,
 } from "../host-settings/settings.ts";
+import { inEnvironment, refuseMisplaced } from "../project/critical-settings.ts";
 import { listeningAt } from "../server/host-process.ts";
 import { asOwnerOf } from "../system/ownership.ts";
 import { configurationIn, configurationOr, requireKnownSettings } from "../tokens/secrets-file.ts";
@@ -112,6 +113,7 @@ function checkedVariables(path: string | undefined, loopback: boolean): Readonly
     throw new Problem(
       `A cluster that other machines can reach needs an operator token. Create one with \`${commandLine("token ops operator --file variables.json")}\`, and add --variables variables.json.`,
     );
+  refuseMisplaced(variables, `in ${path ?? "a file for --variables"}`, inEnvironment());
   return variables;
 }
 

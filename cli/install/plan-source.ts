@@ -2,7 +2,7 @@
 import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { Problem, UsageProblem } from "../../process/problem.ts";
-import { sharedSettings } from "../../src/config/shared-settings.ts";
+import { type DataSettings, dataSettings, dataSettingsIn } from "../../src/config/data-settings.ts";
 import { requireProtection } from "../backup/data-settings.ts";
 import { readManifest } from "../backup/manifest.ts";
 import { readVariables } from "../host-settings/settings.ts";
@@ -18,6 +18,7 @@ import type { InstallOptions } from "./options.ts";
 import { type Invited, planInvited } from "./plan-invited.ts";
 import type { Restore } from "./plan-restore.ts";
 import { restoredNames, restoredVariables } from "./restore.ts";
+import { exportIn } from "./server-backup.ts";
 
 export interface NewCluster {
   readonly type: "new";
@@ -51,6 +52,12 @@ async function requireFreePort(port: number): Promise<void> {
     );
 }
 
+/** An export or manifest from an older release may lack the settings, but the old server's own file has them. */
+async function savedSettings({ record: { folder }, server }: Restore): Promise<DataSettings> {
+  const recorded = (await exportIn(folder))?.settings ?? (await readManifest(folder))?.settings;
+  return recorded ?? dataSettingsIn(server.variables);
+}
+
 async function planNewCluster(options: InstallOptions, restore: Restore | undefined): Promise<NewCluster> {
   const old = restore?.server;
   const publicNames = options.publicName ?? (old && (await restoredNames(old)));
@@ -63,8 +70,8 @@ async function planNewCluster(options: InstallOptions, restore: Restore | undefi
     old === undefined ? given : restoredVariables(old.variables, given, options.reuseBucket === true);
   const configuration = configurationIn(options.variables ?? "the backup", variables);
   // The import checks this too, but only after the server has been created.
-  const saved = restore && (await readManifest(restore.record.folder))?.settings;
-  if (saved !== undefined) requireProtection(saved, sharedSettings(configuration), "With --variables");
+  if (restore !== undefined)
+    requireProtection(await savedSettings(restore), dataSettings(configuration), "With --variables");
   const publicPort = options.publicPort ?? old?.public_port ?? PUBLIC_PORT;
   const peerPort =
     publicPort + (publicPort + PEER_PORT_OFFSET < 2 ** 16 ? PEER_PORT_OFFSET : -PEER_PORT_OFFSET);

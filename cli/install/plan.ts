@@ -6,8 +6,10 @@
 import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { Problem } from "../../process/problem.ts";
-import { ignoredText, unknownSettings } from "../../src/config/unknown-settings.ts";
+import { ignoredText } from "../../src/config/unknown-names.ts";
+import { unknownSettings } from "../../src/config/unknown-settings.ts";
 import { type PendingJoin, pendingJoin } from "../hosts/record.ts";
+import { inEnvironment, refuseMisplaced } from "../project/critical-settings.ts";
 import { pathsIn } from "../system/paths.ts";
 import { requireKnownSettings } from "../tokens/secrets-file.ts";
 import type { BackupDestination } from "./backup-job.ts";
@@ -70,6 +72,14 @@ function checkSettingNames(found: Found, source: Source, { directory }: InstallO
   if (source.type === "given" && directory !== undefined)
     requireKnownSettings(join(directory, "variables.json"), source.host.variables);
   else if (found.type !== "empty") requireKnownSettings(found.paths.variables, found.host.variables);
+}
+
+function refuseSettingsInEnvironment(found: Found, source: Source): void {
+  const refuse = (variables: Texts, home: string): void => refuseMisplaced(variables, home, inEnvironment());
+  if (source.type === "new") refuse(source.variables, "in the file for --variables");
+  else if (source.type === "invited") refuse(source.invitation.variables, "in every host's variables.json");
+  else if (source.type === "given") refuse(source.host.variables, "in the host's variables.json");
+  else if (found.type !== "empty") refuse(found.host.variables, `in ${found.paths.variables}`);
 }
 
 /**
@@ -147,6 +157,7 @@ export async function planInstallation(root: string, options: InstallOptions): P
   const refill = await planRefill(found, options);
   const source = await planSource(found, options, restore);
   checkSettingNames(found, source, options);
+  refuseSettingsInEnvironment(found, source);
   await checkCertificates(found, source, options);
   const variables = await planVariables(found, options);
   const backup = await planBackup(root, found, source, options.backupTo, restore);

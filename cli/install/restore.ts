@@ -7,6 +7,7 @@ import { Problem } from "../../process/problem.ts";
 import { endsWithHost } from "../../src/config/installer-tokens.ts";
 import { unknownSettings } from "../../src/config/unknown-settings.ts";
 import { localUrl } from "../host-settings/public-names.ts";
+import { isLeftEmpty } from "../project/critical-settings.ts";
 import { findOldHosts, type OldCluster } from "../server/old-hosts.ts";
 import { portState } from "../system/ports.ts";
 import { identityAt, probe } from "../system/probe.ts";
@@ -56,8 +57,8 @@ export function bucketOf({ S3_URL = "" }: Texts): string | undefined {
 }
 
 /**
- * Returns the old server's settings, overridden by `--variables`. Host-specific tokens and unknown names
- * are always dropped. The bucket settings are dropped unless `reuseBucket` is set.
+ * Returns the old server's settings, overridden by `--variables`. Host-specific tokens, unknown names and
+ * empty critical settings are always dropped. The bucket settings are dropped unless `reuseBucket` is set.
  */
 export function restoredVariables(old: Texts, given: Texts, reuseBucket: boolean): Texts {
   if (reuseBucket && !old.S3_URL)
@@ -69,6 +70,7 @@ export function restoredVariables(old: Texts, given: Texts, reuseBucket: boolean
   const unknown = unknownSettings(old).map(({ name }) => name);
   const isDropped = (name: string) =>
     unknown.includes(name) ||
+    isLeftEmpty(name, old[name]) ||
     (name.startsWith("S3_") && !reuseBucket) ||
     (name.startsWith("TROIKA_TOKENS") && "TROIKA_TOKENS" in given);
   const kept = Object.fromEntries(Object.entries(old).filter(([name]) => !isDropped(name)));
@@ -97,6 +99,8 @@ export async function importBackup(
   const args = [
     "import",
     directory,
+    // The installer has compared the settings with those in the old server's own file.
+    "--accept-settings",
     ...(acceptLoss ? ["--accept-loss"] : []),
     ...(reuseBucket ? ["--reuse-bucket"] : []),
   ];

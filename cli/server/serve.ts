@@ -4,16 +4,19 @@ import { once } from "node:events";
 import { symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { readJson } from "../../process/files/read-json.ts";
 import { Problem } from "../../process/problem.ts";
 import { listenForStop } from "../../process/stop-signal.ts";
 import { BACKUP_STATUS_FILE } from "../../src/config/backup-status.ts";
-import { ignoredText, unknownSettings } from "../../src/config/unknown-settings.ts";
+import { ignoredText } from "../../src/config/unknown-names.ts";
+import { unknownSettings } from "../../src/config/unknown-settings.ts";
 import {
   type HostSettings,
   noTokensWarning,
   readSettings,
   readVariables,
 } from "../host-settings/settings.ts";
+import { inEnvironment, refuseMisplaced } from "../project/critical-settings.ts";
 import { refuseRootIn } from "../system/ownership.ts";
 import { portState, portStateBy } from "../system/ports.ts";
 import { configurationIn } from "../tokens/secrets-file.ts";
@@ -102,6 +105,10 @@ export async function serve(directory: string): Promise<void> {
     say(
       `warning: ${noTokensWarning([settings.public, settings.from ?? settings.peers[settings.replica] ?? settings.public])}`,
     );
+  refuseMisplaced(variables, `in ${file}`, {
+    "in host.json": readJson(join(directory, "host.json")),
+    ...inEnvironment(),
+  });
   // Parsing the settings has already reported the near misses.
   for (const unknown of unknownSettings(variables))
     if (unknown.meant === undefined) say(`warning: ${ignoredText(unknown)}`);

@@ -22,8 +22,9 @@ import {
   storedRole,
   type TokenEntry,
 } from "../../src/config/tokens.ts";
-import { criticalTypoError, unknownSettingsError } from "../../src/config/unknown-settings.ts";
+import { unknownSettingsError } from "../../src/config/unknown-settings.ts";
 import { isObject } from "../../src/util/objects.ts";
+import { criticalSettingError } from "../project/critical-settings.ts";
 import { withDirectoryLock } from "../system/directory-lock.ts";
 
 type Secrets = Readonly<Record<string, unknown>>;
@@ -53,8 +54,8 @@ export function tokenEntry(
  * @param problem Creates the error to throw from a validation message.
  */
 export function configurationOr(variables: Secrets, problem: (message: string) => Problem): Configuration {
-  const typo = criticalTypoError(variables);
-  if (typo !== undefined) throw problem(typo);
+  const mistake = criticalSettingError(variables);
+  if (mistake !== undefined) throw problem(mistake);
   try {
     return parseConfiguration(variables);
   } catch (error) {

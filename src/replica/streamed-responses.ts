@@ -2,6 +2,7 @@
 
 import { HEARTBEAT_HEADER, LATEST_SEQ_HEADER } from "../api/constants.ts";
 import { renderOperation, renderTime } from "../api/render.ts";
+import type { DataSettings } from "../config/data-settings.ts";
 import type { Compacted, Declined, QueryResults, ReadEvents } from "../protocol/rpc.ts";
 import { LazyTimer } from "../runtime/lazy-timer.ts";
 import type { Caller, FeedCursor, FeedReader, StateMachine } from "../state-machine/index.ts";
@@ -190,7 +191,12 @@ export function streamOperations(
 }
 
 /** Streams a point-in-time export of all client data as newline-delimited JSON. */
-export function streamExport(engine: ExportSource, clusterId: string, exportId: string): Response {
+export function streamExport(
+  engine: ExportSource,
+  clusterId: string,
+  exportId: string,
+  settings?: DataSettings,
+): Response {
   const { appliedIndex, stateMachine } = engine;
   const overflow = engine.overflowOf(exportId);
   const exported = new RecountedExport(engine.store, () =>
@@ -198,6 +204,7 @@ export function streamExport(engine: ExportSource, clusterId: string, exportId: 
       export_id: exportId,
       cluster_id: clusterId,
       applied_index: appliedIndex,
+      settings,
       overflow,
     }),
   );

@@ -52,6 +52,8 @@ export type ExportLine =
       readonly applied_time: Instant;
       /** The `seq` of the newest Critical event that was deleted before the export; 0 if none was. */
       readonly events_forgotten: number;
+      /** The cluster's tenants and retention, by variable name, which `troika import` compares. From version 22. */
+      readonly settings?: Readonly<Record<string, string>> | undefined;
     }
   | { [Type in RecordType]: { readonly type: Type; readonly record: ExportedRecords[Type] } }[RecordType]
   /** `lines` counts all lines, including this one. */

@@ -1,5 +1,7 @@
 /** Tests that an import can't expose or delete data that the old cluster's settings protected. */
+import { execFileSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
+import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { addWork, exportIn, newCluster, newDirectory } from "./support.ts";
@@ -25,7 +27,20 @@ test("an import refuses a cluster that shares more or keeps less, before it writ
 
   const bare = join(directory, "bare.jsonl");
   writeFileSync(bare, exportIn(directory));
-  expect((await weaker.cli("import", bare)).errors).toMatch(
-    /more than 7 days ago .*only 100 events .*read each other's records/,
+  await expect(weaker.cli("import", bare, "--accept-settings")).rejects.toThrow("set TENANTS to separate");
+  const pipe = join(directory, "pipe");
+  execFileSync("mkfifo", [pipe]);
+  const [, refusal] = await Promise.allSettled([
+    writeFile(pipe, exportIn(directory)),
+    weaker.cli("import", pipe),
+  ]);
+  expect(refusal).toHaveProperty("reason.message", expect.stringContaining("set TENANTS to separate"));
+
+  writeFileSync(bare, exportIn(directory).replace(/,"settings":\{.*?\}/, ""));
+  await expect(weaker.cli("import", bare)).rejects.toThrow(
+    /more than 7 days ago .*only 100 events .*read each other's records.*--accept-settings/,
   );
+  expect((await weaker.client.tasks.list()).items).toEqual([]);
+  await weaker.cli("import", bare, "--accept-settings");
+  expect((await weaker.client.tasks.get(task_id)).status).toBe("pending");
 });

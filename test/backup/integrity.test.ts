@@ -169,7 +169,7 @@ test("backups from every release can be imported", async () => {
     const [directory, { cli }] = [newDirectory(), await newCluster()];
     mkdirSync(join(directory, "files"), { recursive: true });
     writeFileSync(join(directory, "backup.jsonl"), await recorded(version, "export.jsonl"));
-    expect((await cli("import", directory)).output, version).toContain("Imported all");
+    expect((await cli("import", directory, "--accept-settings")).output, version).toContain("Imported all");
   }
 }, 120_000);
 

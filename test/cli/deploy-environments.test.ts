@@ -1,5 +1,5 @@
 /** Tests that `deploy` keeps staging and production apart. Stand-ins replace the account and the cluster. */
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
@@ -77,14 +77,89 @@ test.for([
   expect(printed).toContain("The replicas stay in the jurisdiction eu.");
 });
 
-test("an empty value is a choice, and an existing cluster may omit variables or its section", async () => {
+test("an empty jurisdiction is a choice, and an existing cluster may omit harmless variables or its section", async () => {
   configure(EU, STAGING, 'vars = { JURISDICTION = "" }');
-  await attempt({}, "--env", "staging", SKIP, "--var", "TENANTS:");
-  configure(EU, STAGING);
+  await attempt({}, "--env", "staging", SKIP, "--var", "TENANTS:shared");
+  configure('vars = { TENANTS = "shared", EVENT_RETENTION = "5", LEASE_MS = "9000" }', STAGING);
   await attempt({ "troika-staging": { ...RUNNING, vars: {} } }, "--env", "staging", SKIP);
   configure(EU);
   await attempt({ "troika-staging": RUNNING }, "--env", "staging", SKIP);
   expect(uploads).toHaveLength(3);
+});
+
+const runningWith = (vars: Deployed["vars"], secrets = RUNNING.secrets) => ({ ...RUNNING, vars, secrets });
+
+test("an existing environment must make the top level's critical choices", async () => {
+  const staging = (vars = {}, secrets?: string[]) => ({ "troika-staging": runningWith(vars, secrets) });
+  configure('vars.TENANTS = "separate"', STAGING);
+  await expect(attempt(staging(), "--env", "staging", SKIP)).rejects.toThrow(
+    /top level sets TENANTS.*env.staging.vars.*"shared"/,
+  );
+  expect(uploads).toEqual([]);
+  await attempt(staging(), "--env", "staging", SKIP, "--var", "TENANTS:shared");
+  await attempt(staging({}, ["TROIKA_TOKENS", "TENANTS"]), "--env", "staging", SKIP);
+  await attempt(staging({ TENANTS: "separate" }), "--env", "staging", SKIP, "--keep-vars");
+});
+
+test.for([
+  [{ type: "plain_text", name: "TENANTS", text: "separate" }, "shared"],
+  [{ type: "plain_text", name: "OPERATION_TTL_MS", text: "7776000000" }, "1000"],
+  [{ type: "json", name: "RETENTION_MS", json: 7776000000 }, "1000"],
+] as const)("a deployment can't drop %o by omission", async ([binding, weaker]) => {
+  const scripts = { troika: runningWith(deployedOf([binding]).vars) };
+  const { name } = binding;
+  configure();
+  for (const args of [
+    [],
+    ["--var", "CLUSTER_ID:new"],
+    ["--keep-vars=false"],
+    ["--keep-vars", "false"],
+    ["--rolling", "--first"],
+  ])
+    await expect(attempt(scripts, SKIP, ...args)).rejects.toThrow(new RegExp(`omits.*${name} = "\\w+"`, "s"));
+  await expect(attempt(scripts, SKIP, "--var", `${name}:`)).rejects.toThrow(`${name} is empty`);
+  expect(uploads).toEqual([]);
+
+  await attempt(scripts, SKIP, "--var", `${name}:${weaker}`);
+  await attempt(scripts, SKIP, "--keepVars");
+  configure("keep_vars = true");
+  await attempt(scripts, SKIP);
+});
+
+test("a deployment may drop a setting whose default protects more, and a new cluster its jurisdiction", async () => {
+  const vars = { EVENT_RETENTION: "5", RETENTION_MS: "1000", TENANTS: "invalid", JURISDICTION: "eu" };
+  configure();
+  await attempt({ troika: runningWith(vars) }, SKIP, "--var", "CLUSTER_ID:new");
+  expect(uploads).toHaveLength(1);
+});
+
+test.for([SKIP, "--dry-run"])("deploy %s refuses a setting that wouldn't reach the Worker", async (flag) => {
+  for (const table of ["", "[observability]\nenabled = true", '[[migrations]]\ntag = "v1"', STAGING]) {
+    configure(table, 'TENANTS = "separate"');
+    await expect(attempt({}, flag)).rejects.toThrow("TENANTS is set outside [vars]");
+  }
+  configure();
+  writeFileSync(join(root, ".env"), "RETENTION_MS=7776000000");
+  await expect(attempt({}, flag)).rejects.toThrow("RETENTION_MS is set in a .env file");
+  vi.stubEnv("JURISDICTION", "eu");
+  await expect(attempt({}, flag)).rejects.toThrow("JURISDICTION is set in the environment");
+  expect(uploads).toEqual([]);
+
+  vi.stubEnv("JURISDICTION", "Delaware");
+  configure("vars.RETENTION_MS = 7776000000", STAGING, 'vars.TENANTS = "separate"');
+  await attempt({}, flag);
+});
+
+test("a first deployment creates nothing for a bad flag, or for another spelling of --dry-run", async () => {
+  configure(BUCKET);
+  const wrangler = async (given: readonly string[]) => {
+    if (given.includes("--dryrun")) throw new Error("Unknown argument: dryrun");
+    return [];
+  };
+  const run = (flag: string) => deploy({ root, args: [flag], wrangler, deployed: async () => undefined });
+  await expect(run("--dryrun")).rejects.toThrow("Unknown argument");
+  for (const flag of ["--dryRun", "--dry-run=true"]) await run(flag);
+  expect(readdirSync(root)).toEqual(["wrangler.toml"]);
 });
 
 test("a new environment without the top level's Queue gets a warning", async () => {

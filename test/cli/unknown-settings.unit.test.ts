@@ -1,5 +1,5 @@
-/** Tests which unknown names stop each reader of settings. test/install/preconditions.test.ts covers the installer. */
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+/** Tests which unknown, empty and misplaced settings stop each reader of settings. test/install/preconditions.test.ts covers the installer. */
+import { appendFileSync, existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
@@ -69,6 +69,36 @@ test("serve refuses a critical near miss before it starts the host", async () =>
   const host = join(root, "coordinator-1");
   writeFileSync(join(host, "variables.json"), '{"NOTE":"ours","TENANT":"separate"}');
   await expect(troika("serve", host)).rejects.toThrow("TENANT is not a setting");
+  expect(existsSync(join(host, "run"))).toBe(false);
+});
+
+test("start refuses a critical setting that is empty, or that it wouldn't read", async () => {
+  await troika("init", root);
+  const start = () => localConfiguration(root, join(root, "scratch"));
+  appendFileSync(join(root, "wrangler.toml"), '\n[observability.logs]\nTENANTS = "separate"\n');
+  await expect(start()).rejects.toThrow("TENANTS is set outside [vars]");
+  writeFileSync(join(root, ".dev.vars"), "TENANTS=");
+  await expect(start()).rejects.toThrow("TENANTS is empty");
+  writeFileSync(join(root, ".dev.vars"), "TENANTS=separate");
+  writeFileSync(join(root, ".env"), "EVENT_RETENTION=5");
+  await expect(start()).rejects.toThrow("EVENT_RETENTION is set in a .env file");
+  rmSync(join(root, ".env"));
+  vi.stubEnv("TROIKA_INPUT_RETENTION", "until-deleted");
+  await expect(start()).rejects.toThrow("TROIKA_INPUT_RETENTION is set in the environment");
+  // An equal value does no harm, and an invalid one belongs to another program.
+  vi.stubEnv("TROIKA_INPUT_RETENTION", "until-proved").stubEnv("TENANTS", "acme,globex");
+  expect((await start()).variables).toHaveProperty("TENANTS", "separate");
+});
+
+test("hosts init and serve refuse a critical setting in the environment, and serve an empty one", async () => {
+  const init = () => troika("hosts", "init", root, "--name", "coordinator-1=https://127.0.0.1:9443");
+  const host = join(root, "coordinator-1");
+  await init();
+  vi.stubEnv("TENANTS", "separate");
+  await expect(init()).rejects.toThrow("TENANTS is set in the environment");
+  await expect(troika("serve", host)).rejects.toThrow(/TENANTS is set in the environment.*variables.json/);
+  writeFileSync(join(host, "variables.json"), '{"TENANTS":"separate","RETENTION_MS":""}');
+  await expect(troika("serve", host)).rejects.toThrow("RETENTION_MS is empty");
   expect(existsSync(join(host, "run"))).toBe(false);
 });
 

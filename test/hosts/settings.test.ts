@@ -74,7 +74,7 @@ test.concurrent("a longer retention in variables.json prevents expiry even befor
   const client = operator.client(ONE);
   edit(operator, ONE, {
     ...{ RETENTION_MS: HOUR, OPERATION_TTL_MS: HOUR, FILE_HOLD_MS: HOUR },
-    ...{ EVENT_RETENTION: "", INPUT_RETENTION: "until-deleted" },
+    ...{ EVENT_RETENTION: "1000000", INPUT_RETENTION: "until-deleted" },
   });
   await expect.poll(() => operator.cluster([ONE]), PATIENT).toContain("needs a restart");
 

@@ -8,6 +8,6 @@ test("a restored server keeps proved inputs only if the old one was configured t
 });
 
 test("a restored server leaves out the names that the old one ignored, so that they can't stop it", () => {
-  const old = { TENANT: "separate", NOTE: "ours", LEASE_MS: "9000" };
+  const old = { TENANT: "separate", NOTE: "ours", TENANTS: "", LEASE_MS: "9000" };
   expect(restoredVariables(old, {}, false)).toEqual({ LEASE_MS: "9000" });
 });

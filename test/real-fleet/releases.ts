@@ -133,9 +133,12 @@ async function finishesAfterUpgrade(checkouts: readonly URL[], worker: URL): Pro
   }
 }
 
-/** Checks that our backup of our cluster imports into the cluster that runs `worker`, with either CLI. */
+/**
+ * Checks that our CLI's backup imports into the cluster that runs `worker`, with either CLI. The source runs
+ * `worker` too, because a finalized cluster's export is too new for it.
+ */
 async function importsInto(worker: URL, checkout: URL): Promise<void> {
-  const [source, destination] = [await startCluster({}), await startCluster({}, worker)];
+  const [source, destination] = [await startCluster({}, worker), await startCluster({}, worker)];
   try {
     await Promise.all([source, destination].map((cluster) => ready(cluster)));
     const backup = join(newDirectory(), "backup");

@@ -70,7 +70,7 @@ test("before finalizing, the older release can import an export that contains an
   onTestFinished(() => release.close());
   const older = new ClusterController(release.url);
   await older.ready();
-  await troika("import", file, "--url", release.url);
+  await troika("import", file, "--accept-settings", "--url", release.url);
   expect(await older.client.tasks.get(task_id)).toMatchObject({ status: "pending" });
 });
 

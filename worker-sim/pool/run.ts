@@ -2,7 +2,7 @@
 import { fstatSync } from "node:fs";
 import { Problem } from "../../process/problem.ts";
 import { listenForStop } from "../../process/stop-signal.ts";
-import { misspelledVariables } from "../../src/config/misspelled-variables.ts";
+import { ignoredText, unknownNames } from "../../src/config/unknown-names.ts";
 import { createPoolLog } from "../log.ts";
 import { readPoolConfiguration } from "./configuration.ts";
 import { connect } from "./connection/connect.ts";
@@ -36,7 +36,7 @@ export async function runPool(env: NodeJS.ProcessEnv): Promise<void> {
   const configuration = readPoolConfiguration(new Proxy<NodeJS.ProcessEnv>(env, { get }));
   const { urls, token, worker_id, learn_addresses, threads, metrics_port, metrics_host } = configuration;
   const log = createPoolLog(worker_id);
-  for (const warning of misspelledVariables(Object.keys(env), known)) log(warning, {}, "warn");
+  for (const unknown of unknownNames(env, known)) if (unknown.meant) log(ignoredText(unknown), {}, "warn");
   const metrics = new PoolMetrics();
   const client = await connect(
     { urls, ...(token === undefined ? {} : { token }) },
