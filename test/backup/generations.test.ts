@@ -248,7 +248,7 @@ test("a cluster restored from a surviving host's export can keep using the same 
   const restored = await newCluster();
   for (const [key, bytes] of old.bucket.objects) restored.bucket.objects.set(key, bytes);
   const { errors } = await restored.cli("import", saved, "--reuse-bucket");
-  expect.soft(errors).toMatch(/^troika: warning: the old cluster's settings weren't saved[^\n]*\n$/);
+  expect.soft(errors).toBe("");
   await restored.cli("backup", directory, "--keep", "0");
   expect(backupsWith(directory, work)).toEqual([directory, expect.stringContaining("earlier-")]);
   expect((await (await newCluster()).cli("import", saved)).errors).toContain("may be missing");
