@@ -34,7 +34,7 @@ async function showProof(id: string, flags: ProofFlags): Promise<void> {
     return flags.json ? printJson({ task_id: taskId, calldata }) : print(calldata);
   }
   if (task.verified === false) warn("Troika hasn't verified this result, because its circuit is external.");
-  if (flags.out === undefined) return printJson(task.proof);
+  if (flags.out === undefined) return printJson(await client.tasks.proof(taskId));
   const files = await saveOrExplain(client, task, flags.out, flags);
   if (flags.json) printJson({ task_id: taskId, files });
   else for (const file of files) print(file);

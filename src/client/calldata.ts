@@ -7,13 +7,17 @@ export type ContractArgument = bigint | `0x${string}` | readonly ContractArgumen
 
 const WORD = "0x[0-9a-f]{64}";
 const LIST = `\\[(?:${WORD}(?:,${WORD})*)?\\]`;
+/** Three points. The second is a pair of lists on BN254, and one list on BLS12-381. */
+const GROTH16 = `${LIST},(?:\\[${LIST},${LIST}\\]|${LIST}),${LIST}`;
+/** A PLONK or FFLONK proof has at least 24 words, so the start of a truncated Groth16 proof doesn't match. */
+const FLAT = `\\[${WORD}(?:,${WORD}){23,}\\]`;
 /**
  * Captures the proof and the public signals. The proof is three Groth16 points, a flat list, or a byte
- * string. For PLONK, there is no comma between the two parts.
+ * string. For PLONK on BN254, there is no comma between the two parts.
  */
-const CALLDATA = new RegExp(
-  `^(${LIST},\\[${LIST},${LIST}\\],${LIST}|${LIST}|0x(?:[0-9a-f]{64})+),?(${LIST})$`,
-);
+const CALLDATA = new RegExp(`^(${GROTH16}|${FLAT}|0x(?:[0-9a-f]{64})+),?(${LIST})$`);
+/** The length of an FFLONK proof on BLS12-381, which no other proof has. */
+const WIDE_FFLONK_WORDS = 32;
 
 function parse(list: string, asBytes: boolean): ContractArgument[] {
   const json = `[${list.replace(/0x\w+/g, '"$&"')}]`;
@@ -24,8 +28,9 @@ function parse(list: string, asBytes: boolean): ContractArgument[] {
 export function parseCalldata(text: string): readonly ContractArgument[] | undefined {
   const [, proof, signals] = CALLDATA.exec(text.replace(/["\s]/g, "")) ?? [];
   if (proof === undefined || signals === undefined) return undefined;
-  // Convert the proof's values to bigints only if they are a list of quoted values. Otherwise, the contract
-  // expects bytes (`bytes32[24]` for FFLONK, for example), so keep them as hex strings. Only Noir's proof is
-  // an unquoted byte string, and its contract also takes the signals as bytes.
-  return [...parse(proof, !text.startsWith('["')), ...parse(signals, text.startsWith("0x"))];
+  // A list of quoted values holds numbers, and any other proof is bytes, which stay hex strings. FFLONK's
+  // contracts take `bytes32` values, but snarkjs quotes them on BLS12-381.
+  const isBytes = !text.startsWith('["') || proof.split(",").length === WIDE_FFLONK_WORDS;
+  // Only Noir's proof is an unquoted byte string, and its contract also takes the signals as bytes.
+  return [...parse(proof, isBytes), ...parse(signals, text.startsWith("0x"))];
 }

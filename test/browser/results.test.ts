@@ -1,10 +1,11 @@
 /** The page of a completed task, for each kind of result. */
+import { readFileSync } from "node:fs";
 import type { Page } from "playwright-core";
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { type Client, createClient } from "../../src/client/index.ts";
 import { publicWitness } from "../../src/proofs/systems/gnark/files.ts";
 import { systemCapabilities } from "../../src/proofs/systems/index.ts";
-import { recorded, SCHEMES } from "../circuits/index.ts";
+import { circuitFiles, recorded, SCHEMES } from "../circuits/index.ts";
 import { registerAndPull, seededBytes } from "../files/support.ts";
 import { gnarkVector } from "../proofs/gnark/vectors.ts";
 import { recorded as recordedNoir } from "../proofs/noir/recorded.ts";
@@ -53,7 +54,7 @@ describe.skipIf(browserMissing() !== undefined)("results on the dashboard", () =
       signals: [{ name: "o" }, { name: "p", from: "input" }],
     });
     await client.tasks.submit(name, { input: { p: 2, s: 3 } });
-    await completeAndOpen(name, { proof, public_inputs });
+    await completeAndOpen(name, { proof: { ...proof, curve: undefined }, public_inputs });
     await page.getByRole("button", { name: "Verify" }).click();
     await page.locator(".checks .done", { hasText: /^Valid/ }).waitFor();
     const text = await page.locator("main").textContent();
@@ -67,6 +68,13 @@ describe.skipIf(browserMissing() !== undefined)("results on the dashboard", () =
     expect(text).not.toContain("of which");
     await page.getByLabel("Forge it").check();
     await page.locator(".checks .failed", { hasText: /^Not valid/ }).waitFor();
+
+    const download = page.waitForEvent("download");
+    await page.getByRole("button", { name: "proof.json" }).click();
+    expect(JSON.parse(readFileSync(await (await download).path(), "utf8"))).toEqual(proof);
+    await page.getByRole("button", { name: "Calldata" }).click();
+    const calldata = readFileSync(circuitFiles("mul", scheme).calldata, "utf8");
+    expect(await page.locator(".command code", { hasText: /^\[/ }).textContent()).toBe(calldata);
   });
 
   test.for(["0.16-groth16-range-keccak256", "0.16-plonk-plain"])(

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { CircuitDefinition } from "../../src/api/circuits.ts";
 import { publicWitness } from "../../src/proofs/systems/gnark/files.ts";
 import { systemCapabilities } from "../../src/proofs/systems/index.ts";
-import { circuitFiles, recorded, SCHEMES } from "../circuits/index.ts";
+import { circuitFiles, recorded, SCHEMES, type Scheme } from "../circuits/index.ts";
 import { gnarkVector } from "../proofs/gnark/vectors.ts";
 import { recorded as recordedNoir } from "../proofs/noir/recorded.ts";
 import { startSnarkjs } from "../worker-sim/snarkjs.ts";
@@ -26,6 +26,8 @@ import type { Fault } from "./relays.ts";
 import { cluster, connect, each, idleTask, useCluster } from "./suite.ts";
 
 const ON_BN254 = SCHEMES.filter(({ curve }) => curve === "bn128");
+const nameOf = ({ protocol, curve }: Scheme): string =>
+  curve === "bn128" ? protocol : `${protocol} on ${curve}`;
 const GNARK = ["0.16-plonk-range", "0.16-groth16-range-keccak256", "0.16-plonk-no-public"];
 const NOIR = ["evm", "evm-no-zk"] as const;
 
@@ -79,8 +81,7 @@ describe.skipIf(!hasToolchains)("calldata", () => {
   beforeAll(async () => {
     for (const scheme of SCHEMES) {
       const { verifying_key, proof, public_inputs } = recorded("mul", scheme);
-      const name = scheme.curve === "bn128" ? scheme.protocol : `${scheme.protocol} on ${scheme.curve}`;
-      await complete(name, { system: scheme.protocol, verifying_key }, proof, public_inputs);
+      await complete(nameOf(scheme), { system: scheme.protocol, verifying_key }, proof, public_inputs);
     }
     for (const { name, system, vk, commitment_hash, proof, public: witness } of GNARK.map(gnarkVector))
       await complete(name, { system, verifying_key: vk, commitment_hash }, proof, publicWitness(witness));
@@ -172,16 +173,21 @@ describe.skipIf(!hasToolchains)("calldata", () => {
     "%s: matches the JavaScript client's values and types for every proof system",
     async (language, context) => {
       const { run } = await connect(language, context);
-      for (const id of [...ON_BN254.map(({ protocol }) => protocol), ...GNARK, ...NOIR].map(idOf)) {
+      for (const id of [...SCHEMES.map(nameOf), ...GNARK, ...NOIR].map(idOf)) {
         const expected = asTexts(await cluster.client.tasks.calldata(id), language === "rust");
         expect(await run({ do: "calldata", id })).toEqual(expected);
       }
     },
   );
 
-  each(ALL, "is rejected for curves other than BN254", async ({ ask }) => {
+  each(ALL, "is never built from the first two points of a Groth16 proof", async ({ relays, ask }) => {
+    const cut: Fault = ({ body }) => ({
+      status: 200,
+      body: Buffer.from(body.toString().split(",[", 2).join(",[")),
+    });
+    relays.fail(({ line }) => (line.includes("file=calldata") ? cut : undefined));
     const { error } = await ask({ do: "calldata", id: idOf("groth16 on bls12381") });
-    expect(error).toMatchObject({ code: "invalid-request", message: expect.stringContaining("BN254") });
+    expect(error?.code).toBe("unexpected-answer");
   });
 
   test("is rejected for a Noir proof that no contract verifies", async () => {

@@ -1,8 +1,6 @@
 /**
- * Tests each protocol and curve through the HTTP API: worker eligibility, Solidity calldata and the maximum
- * circuit size.
+ * Tests each protocol and curve through the HTTP API: worker eligibility and the maximum circuit size.
  */
-import * as snarkjs from "snarkjs";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import type { CircuitDefinition } from "../../src/api/circuits.ts";
 import { type Client, createClient } from "../../src/client/index.ts";
@@ -12,7 +10,6 @@ import { systemCapabilities } from "../../src/proofs/systems/index.ts";
 import { recorded, SCHEMES } from "../circuits/index.ts";
 import { registerAndPull } from "../files/support.ts";
 import { trapdoor } from "../proofs/trapdoor.ts";
-import { startSnarkjs } from "../worker-sim/snarkjs.ts";
 import { type Cluster, ready, startCluster } from "./harness.ts";
 
 let cluster: Cluster;
@@ -20,7 +17,7 @@ let client: Client;
 beforeAll(async () => {
   cluster = await startCluster();
   client = createClient({ url: cluster.url });
-  await Promise.all([ready(cluster), startSnarkjs()]);
+  await ready(cluster);
 });
 afterAll(() => cluster.stop());
 
@@ -36,29 +33,18 @@ async function complete(name: string, made: { proof: unknown; public_inputs?: un
   return (await client.workers.complete(lease?.lease_id ?? "", { worker_id: name, ...made })).task_id;
 }
 
-test.each(SCHEMES)(
-  "$protocol on $curve is assigned only to capable workers, and its calldata matches snarkjs",
-  async (scheme) => {
-    const { verifying_key, proof, public_inputs } = recorded("mul", scheme);
-    const name = `${scheme.protocol}-${scheme.curve}`;
-    await client.circuits.put(name, {
-      system: scheme.protocol,
-      verifying_key,
-      signals: [{ name: "o" }, { name: "p", from: "input" }],
-    });
-    for (const others of [[], systemCapabilities.filter((capability) => capability !== name)]) {
-      expect(await announce(name, others)).toEqual(name === "groth16-bn128" ? [name] : []);
-    }
-    await client.tasks.batch([{ circuit: name, input: { p: 2, s: 3 } }]);
-    const calldata = client.tasks.proof(await complete(name, { proof, public_inputs }), { file: "calldata" });
-    if (scheme.curve !== "bn128")
-      return await expect(calldata).rejects.toThrow("calldata is available only for BN254");
-    const exporter = Reflect.get(Reflect.get(snarkjs, scheme.protocol), "exportSolidityCallData");
-    expect(await calldata).toBe(
-      await (scheme.protocol === "fflonk" ? exporter(public_inputs, proof) : exporter(proof, public_inputs)),
-    );
-  },
-);
+test.each(SCHEMES)("$protocol on $curve is assigned only to capable workers", async (scheme) => {
+  const { verifying_key } = recorded("mul", scheme);
+  const name = `${scheme.protocol}-${scheme.curve}`;
+  await client.circuits.put(name, {
+    system: scheme.protocol,
+    verifying_key,
+    signals: [{ name: "o" }, { name: "p", from: "input" }],
+  });
+  for (const others of [[], systemCapabilities.filter((capability) => capability !== name)]) {
+    expect(await announce(name, others)).toEqual(name === "groth16-bn128" ? [name] : []);
+  }
+});
 
 test("a result that is a file has no calldata, and the error says so", async () => {
   await client.circuits.put("outside", { system: "external" });

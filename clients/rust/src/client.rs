@@ -309,19 +309,22 @@ impl Completed {
         }
     }
 
-    /// Fetches the arguments for the circuit's verifier contract, as a tuple of types that you choose. The circuit
-    /// must use BN254. Each value is deserialized from a 0x-prefixed hex string, which works with alloy's types if
-    /// you enable its `serde` feature:
+    /// Fetches the arguments for the circuit's verifier contract, as a tuple of types that you choose. Each value
+    /// is deserialized from a 0x-prefixed hex string, which works with alloy's types if you enable its `serde` feature:
     ///
     /// | proof | `Arguments` for N public signals |
     /// |---|---|
-    /// | Groth16 | `([U256; 2], [[U256; 2]; 2], [U256; 2], [U256; N])` |
-    /// | PLONK | `([U256; 24], [U256; N])` |
-    /// | FFLONK | `([B256; 24], [U256; N])` |
+    /// | Groth16 on BLS12-381 | `([U256; 4], [U256; 8], [U256; 4], [U256; N])` |
+    /// | Groth16 on BN254 | `([U256; 2], [[U256; 2]; 2], [U256; 2], [U256; N])` |
+    /// | PLONK on BLS12-381 | `(Vec<U256>, [U256; N])` |
+    /// | PLONK on BN254 | `([U256; 24], [U256; N])` |
+    /// | FFLONK on BLS12-381 | `([B256; 32], [U256; N])` |
+    /// | FFLONK on BN254 | `([B256; 24], [U256; N])` |
     /// | gnark's PLONK, or commitments | `(Bytes, Vec<U256>)` |
     /// | Noir, with an `evm` target | `(Bytes, Vec<B256>)` |
     ///
-    /// serde only supports arrays of up to 32 elements, so use a `Vec` if there are more signals.
+    /// serde only supports arrays of up to 32 elements, so use a `Vec` for more signals, and for the 42 words of PLONK
+    /// on BLS12-381. `try_into` converts it to the array that the contract takes.
     pub async fn calldata<Arguments: DeserializeOwned>(&self) -> Result<Arguments, Error> {
         let call = Call::get(task_path(&self.id, "/proof?file=calldata"), Expected::Calldata);
         let answer = self.client.channel.send(&call, self.client.channel.retry_for).await?;

@@ -39,14 +39,12 @@ async function argumentsOf(context: RequestContext, task: TaskView): Promise<Res
   if (!found.ok && found.problem.code !== "circuit-retired") return found;
   // Older state machine versions delete a retired circuit's key. In that case we fall back to the proof,
   // because snarkjs proofs also specify their protocol and curve.
-  const { protocol, curve } = ((found.ok ? found.value.verifying_key : proof) ?? {}) as Fields;
-  const text =
-    curveNamed(curve)?.name === "bn128"
-      ? protocolNamed(protocol)?.calldata(proof as Fields, public_inputs)
-      : undefined;
-  if (text !== undefined) return { ok: true, value: text };
-  const detail = "calldata is available only for BN254; download the proof instead";
-  return { ok: false, problem: problem("invalid-request", detail) };
+  const key = ((found.ok ? found.value.verifying_key : proof) ?? {}) as Fields;
+  const curve = curveNamed(key.curve);
+  return textOr(
+    curve && protocolNamed(key.protocol)?.calldata(proof as Fields, public_inputs, curve),
+    "the cluster has no verifying key for it; download the proof instead",
+  );
 }
 
 /** Responds to `proof?file=calldata` for a task that has a proof. */

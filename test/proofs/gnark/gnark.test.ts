@@ -102,7 +102,7 @@ describe.each(validGnarkVectors())("gnark $name", (made) => {
       "accepted",
     );
     if (proof_solidity !== undefined && !("pi_a" in stored))
-      expect(JSON.parse(`[${protocols[made.system].calldata(stored, signals)}]`)).toEqual([
+      expect(JSON.parse(`[${protocols[made.system].calldata(stored, signals, bn254)}]`)).toEqual([
         proof_solidity,
         signals.map((signal) => `0x${BigInt(signal).toString(16).padStart(64, "0")}`),
       ]);

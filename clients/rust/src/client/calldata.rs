@@ -1,5 +1,5 @@
-//! Converts the response of `proof?file=calldata` to JSON. It uses snarkjs's format, which has no quotes for FFLONK or
-//! Noir, and no comma between the lists for PLONK.
+//! Converts the response of `proof?file=calldata` to JSON. It uses snarkjs's format, which has no quotes for Noir. On
+//! BN254, it also has no quotes for FFLONK, and no comma between the lists for PLONK.
 
 use serde_json::Value;
 
@@ -18,6 +18,8 @@ pub(super) fn parse(body: &[u8]) -> Option<Value> {
     let arguments: Vec<Value> = serde_json::from_str(&json).ok()?;
     // The proof is one argument or three, and the public signals follow.
     let is_whole = match &arguments[..] {
+        // A PLONK or FFLONK proof has at least 24 words, so this is the start of a truncated Groth16 proof.
+        [Value::Array(proof), _] if proof.len() < 24 => false,
         [_, Value::Array(signals)] | [_, _, _, Value::Array(signals)] => signals.iter().all(Value::is_string),
         _ => false,
     };

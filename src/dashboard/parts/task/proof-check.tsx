@@ -9,6 +9,7 @@ import { useEffect } from "preact/hooks";
 import { curveOf } from "../../../api/circuit-text.ts";
 import type { CircuitResponse } from "../../../api/circuits.ts";
 import type { TaskView } from "../../../api/tasks.ts";
+import { withCurveOf } from "../../../proofs/systems/circom/named-curve.ts";
 import { act } from "../../live/actions.ts";
 import { client } from "../../live/session.ts";
 import { loadVerifier, verifyHere } from "../../live/verifier.ts";
@@ -79,7 +80,7 @@ function save(name: string, content: unknown): void {
 function hasCalldata(circuit: CircuitResponse): boolean {
   if (circuit.source === "registered" && circuit.system === "noir")
     return String(circuit.target).startsWith("evm");
-  return curveOf(circuit) === "BN254";
+  return curveOf(circuit) !== undefined;
 }
 
 /** Shows the calldata for a verifier contract. */
@@ -104,7 +105,7 @@ function Downloads({ task, circuit }: Props) {
   // Detect gnark's JSON format, which is used for proofs that snarkjs can't verify.
   const ofGnark = ["Ar", "LRO"].some((field) => field in Object(task.proof));
   const files = {
-    "proof.json": task.proof,
+    "proof.json": withCurveOf(circuit.verifying_key, task.proof),
     "public.json": task.public_inputs,
     "verification_key.json": circuit.verifying_key,
   };

@@ -8,7 +8,7 @@ import type { Curve } from "../../curves/curve.ts";
 import { parseG1 } from "../../curves/points.ts";
 import { Malformed } from "../../verification/malformed.ts";
 import { inOneStep } from "../../verification/steps.ts";
-import { affine, proofWords, word } from "../circom/calldata.ts";
+import { isWide, pointWords, proofWords, wideCalldata, word } from "../circom/calldata.ts";
 import { type Equation, type Fields, type Protocol, strictFields } from "../circom/protocol.ts";
 import { divide, evaluateAt, parsePoints, parseScalars, parseSetup, SETUP_FIELDS } from "../plonk/setup.ts";
 import { challenge } from "../plonk/transcript.ts";
@@ -31,9 +31,10 @@ export const fflonk: Protocol<"fflonk"> = {
       checkRoots(curve, key);
     }),
   prepare: (curve, key) => inOneStep(() => equationOf(curve, key)),
-  calldata({ polynomials, evaluations }, signals) {
-    const points = POINTS.flatMap((name) => affine((polynomials as Fields)[name]));
+  calldata({ polynomials, evaluations }, signals, curve) {
+    const points = POINTS.flatMap((name) => pointWords(curve, (polynomials as Fields)[name]));
     const scalars = EVALUATIONS.map((name) => (evaluations as Fields)[name]);
+    if (isWide(curve)) return wideCalldata([[...points, ...scalars]], signals);
     return `${proofWords([...points, ...scalars].map(word))},[${signals.map(word)}]`;
   },
 };

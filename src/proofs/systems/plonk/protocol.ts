@@ -5,7 +5,7 @@ import type { Curve, G1 } from "../../curves/curve.ts";
 import { parseG1 } from "../../curves/points.ts";
 import { Malformed } from "../../verification/malformed.ts";
 import { inOneStep } from "../../verification/steps.ts";
-import { affine, proofWords, quotedWord } from "../circom/calldata.ts";
+import { isWide, pointWords, proofWords, quotedWord, wideCalldata } from "../circom/calldata.ts";
 import type { Equation, Fields, Protocol } from "../circom/protocol.ts";
 import { byName, evaluateAt, parsePoints, parseScalars, parseSetup, SETUP_FIELDS } from "./setup.ts";
 import { challenge } from "./transcript.ts";
@@ -23,11 +23,12 @@ export const plonk: Protocol<"plonk"> = {
   proofFields: () => [...POINTS, ...EVALUATIONS],
   checkKey: (curve, key) => inOneStep(() => void equationOf(curve, key)),
   prepare: (curve, key) => inOneStep(() => equationOf(curve, key)),
-  calldata(proof, signals) {
+  calldata(proof, signals, curve) {
     const numbers = [
-      ...POINTS.flatMap((name) => affine(proof[name])),
+      ...POINTS.flatMap((name) => pointWords(curve, proof[name])),
       ...EVALUATIONS.map((name) => proof[name]),
     ];
+    if (isWide(curve)) return wideCalldata([numbers], signals);
     return `${proofWords(numbers.map(quotedWord))}[${signals.map(quotedWord)}]`;
   },
 };
