@@ -51,7 +51,7 @@ export function listedSignals(
   const wrong = (reason: string, hint = "") => new Problem(`--public is "${list}", but ${reason}.${hint}`);
   let hints = "";
   const mistakes: string[] = [];
-  const inputs = (list.match(/[^,\s]+/g) ?? []).map((text) => {
+  const inputs = (list.match(/[^,\s]+/g) ?? []).flatMap((text) => {
     const [, name, sizes] = DECLARATION.exec(text) ?? [];
     if (name === undefined)
       throw new UsageProblem(`"${text}" is not a signal name. --public takes names like a,b[3],m[2][2].`);
@@ -59,13 +59,14 @@ export function listedSignals(
     const count =
       sizes?.match(/\d+/g)?.reduce((product, size) => product * Number(size), 1) ?? location?.count ?? 1;
     if (location === undefined) hints += didYouMean(name, known);
-    if (locate !== undefined && location?.index === undefined)
+    // An input of length 0 has no signals, so it makes no difference whether it is public.
+    if (locate !== undefined && location?.index === undefined && location?.count !== 0)
       mistakes.push(
         `${name} is ${location === undefined ? "not an input" : "a private input"} of the circuit`,
       );
     else if (count !== (location?.count ?? count))
       mistakes.push(`the length of ${name} is ${location?.count}`);
-    return { name, count, index: location?.index };
+    return count === 0 ? [] : { name, count, index: location?.index };
   });
   if (mistakes.length > 0) throw wrong(mistakes.join("; "), hints);
   if (inputs.length === 0)

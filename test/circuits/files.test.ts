@@ -7,6 +7,7 @@ import { pow } from "@noble/curves/abstract/modular.js";
 import { wtns } from "snarkjs";
 import { afterAll, describe, expect, test } from "vitest";
 import { listedSignals, symbolSignals } from "../../cli/circuits/signals.ts";
+import { constraintsIn } from "../../cli/circuits/soundness.ts";
 import { readSignals } from "../../src/proofs/inputs/signal-input.ts";
 import { type Calculator, loadCalculator } from "../../worker-sim/prover/calculator/calculator.ts";
 import {
@@ -43,6 +44,32 @@ test.each(SCHEMES)("the key and witness for $protocol on $curve match snarkjs", 
   const file = { type: "mem" as const, data: new Uint8Array() };
   await wtns.calculate(CIRCUITS.shapes.input, wasm, file);
   expect(calculate(readSignals(CIRCUITS.shapes.input, "input"))).toEqual(file.data);
+});
+
+test.each(SCHEMES)(
+  "a key for $protocol on $curve shows its circuit's number of constraints",
+  async (scheme) => {
+    // These are the numbers that circom reports.
+    for (const [name, count] of [
+      ["mul", 1],
+      ["shapes", 2],
+    ] as const) {
+      const { zkey } = circuitFiles(name, scheme);
+      expect(await constraintsIn(zkey, await readProvingKey(zkey))).toBe(count);
+    }
+  },
+);
+
+test("--public accepts an input of length 0, which has no signals", async () => {
+  const calculator = await calculatorOf(circuitFiles("empty").wasm);
+  const expected = [
+    { name: "signal_0", count: 1 },
+    { name: "p", count: 1, from: "input" },
+  ];
+  for (const list of ["none,p", "none[0],p", "p"])
+    expect(listedSignals(list, 2, calculator)).toEqual(expected);
+  expect(() => listedSignals("none[1],p", 2, calculator)).toThrow("the length of none is 0");
+  expect(() => listedSignals("typo[0],p", 2, calculator)).toThrow("typo is not an input");
 });
 
 test("rejects a truncated zkey, and recognizes a Git LFS pointer", async () => {

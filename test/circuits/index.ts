@@ -35,6 +35,7 @@ export const CIRCUITS = {
   mul2: { schemes: [], input: {} },
   power: { schemes: [], input: {} },
   mul3: { schemes: [], input: {} },
+  empty: { schemes: [], input: {} },
 } as const;
 export type CircuitName = keyof typeof CIRCUITS;
 
