@@ -6,6 +6,7 @@
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { FIELD_ORDER } from "../../../src/proofs/encoding/field.ts";
 import { calculateWitness } from "../../../worker-sim/commands/witness-command.ts";
@@ -27,8 +28,10 @@ beforeAll(async () => void (await run({ ...JOB, witness_file: at("finished") }))
 afterAll(() => rmSync(directory, { recursive: true }));
 
 /** Runs a fake witness command, which saves a copy of its input and writes the witness for 6 = 2·3. */
-function calculate(job: Partial<ThreadJob>): Promise<string> {
-  const script = 'cp "$0" ../seen; cp ../finished "$1"';
+function calculate(
+  job: Partial<ThreadJob>,
+  script = 'cp "$0" ../seen; cp ../finished "$1"',
+): Promise<string> {
   return calculateWitness({
     command: { witness: ["sh", "-c", script, "{input}", "{witness}"], grace_s: 1, disk_gb: 1 },
     job: { ...JOB, ...job },
@@ -67,6 +70,41 @@ test("a command's witness is rejected unless it matches the task's public signal
     code: "invalid-input",
     message: expect.stringContaining("the public signal p differs from"),
   });
+});
+
+// These two files come from sources/invoice.circom, compiled by circom 2.3.0 with `--sanity_check 3`.
+const caseFile = (name: string) => fileURLToPath(new URL(`../../circuits/cases/${name}`, import.meta.url));
+const INVOICE = { id: 7, fee: [5, 2], lines: [20, 3, 4, 5], people: 3, pick: 1, salt: 5 };
+
+test.for([
+  [{ lines: [1, 13, 1, 1] }, /^a constraint failed: Assert Failed\. .* line: 34/],
+  [{ pick: 5 }, /: An array index is out of bounds\. .* line: 45/],
+  [{ pick: -1 }, /: An array index is out of bounds\. .* line: 45/],
+  [{ people: 0 }, /: Division by zero\. .* line: 43/],
+  [{ pick: 99999999999 }, /: An array index is out of bounds\.$/],
+] as const)("circom 2.3's wasm blames the input %j in words", async ([changes, message]) => {
+  const files = { zkey, wasm: caseFile("invoice.sanity3.wasm") };
+  expect(
+    await run({ ...JOB, files, input: { ...INVOICE, ...changes }, witness_file: at("none") }),
+  ).toMatchObject({
+    code: "invalid-input",
+    message: expect.stringMatching(message),
+  });
+});
+
+test("the errors of circom 2.3's C++ calculator blame the input, and leave out the circuit's log", async () => {
+  const failures: { stdout: string; stderr: string }[] = JSON.parse(
+    readFileSync(caseFile("invoice.sanity3.native-failures.json"), "utf8"),
+  );
+  expect(failures).toHaveLength(4);
+  for (const { stdout, stderr } of failures) {
+    writeFileSync(at("stdout"), stdout);
+    writeFileSync(at("stderr"), stderr);
+    await expect(calculate({}, "cat ../stdout; cat ../stderr >&2; kill -ABRT $$")).rejects.toMatchObject({
+      code: "invalid-input",
+      message: stdout.trim().split("\n").at(-1),
+    });
+  }
 });
 
 test("a wrong witness for PLONK fails as no-proof, and not as a crash", async () => {

@@ -25,6 +25,8 @@ export interface FollowOptions extends Omit<ServedOptions, "pause_ms" | "timeout
   readonly wanted?: readonly string[];
   /** Whether one of the pool's provers already offers this circuit, for example because it is built in. */
   readonly offers?: (name: string) => boolean;
+  /** Whether the pool needs the circuit's `verifying_key`, which costs one more request. */
+  readonly needsKey?: (circuit: RegisteredCircuit) => boolean;
   /**
    * Returns the number of WebSocket messages from the cluster so far. The cluster sends one when the list of
    * circuits has changed.
@@ -120,6 +122,21 @@ async function followList(
     reportedUnknown = unknown;
   }
 
+  /** The keys of the last listing's circuits, by `vk_hash`. */
+  let keys = new Map<string, RegisteredCircuit["verifying_key"]>();
+  async function withKeys(listed: readonly RegisteredCircuit[]): Promise<readonly RegisteredCircuit[]> {
+    const current: typeof keys = new Map();
+    for (const { name, vk_hash } of listed.filter((circuit) => options.needsKey?.(circuit))) {
+      const read = async () =>
+        registeredCircuit.safeParse(await client.circuits.get(name, { signal, retry_for_ms: 0 })).data
+          ?.verifying_key;
+      if (!keys.has(vk_hash)) keys.set(vk_hash, await read());
+      current.set(vk_hash, keys.get(vk_hash));
+    }
+    keys = current;
+    return listed.map((circuit) => ({ ...circuit, verifying_key: keys.get(circuit.vk_hash) }));
+  }
+
   let isConnected = false;
   async function refresh(): Promise<void> {
     const { listed, limited_to, all_names } = await registeredCircuits(client, signal);
@@ -133,7 +150,7 @@ async function followList(
         [...all_names].some((name) => options.offers?.(name)),
     );
     reportUnknown(all_names, limited_to);
-    await served.follow(listed);
+    await served.follow(await withKeys(listed));
   }
 
   /**

@@ -41,8 +41,18 @@ interface Exports {
 }
 
 const SIGNAL_NOT_FOUND = 1;
-const ASSERT_FAILED = 4;
 const OUT_OF_MEMORY = 5;
+const OUT_OF_BOUNDS = "An array index is out of bounds.";
+/**
+ * The exception codes that an input can cause. Programs that were written for snarkjs match the first text. The
+ * others come from `--sanity_check 3`, where 9 is an index that doesn't fit in 32 bits.
+ */
+const INPUT_ERRORS: Readonly<Record<number, string>> = {
+  4: "Assert Failed.",
+  7: OUT_OF_BOUNDS,
+  8: "Division by zero.",
+  9: OUT_OF_BOUNDS,
+};
 
 /**
  * Thrown when the calculation fails for an input. The message contains template names and line numbers, but
@@ -133,7 +143,7 @@ function instantiate(module: object, onLog?: OnLog) {
   const exceptionHandler = (code: number) => {
     if (code === SIGNAL_NOT_FOUND) throw new UnknownSignal();
     if (code === OUT_OF_MEMORY) throw new RangeError("the witness calculator ran out of memory");
-    const what = code === ASSERT_FAILED ? "Assert Failed." : `error ${code}.`;
+    const what = INPUT_ERRORS[code] ?? `error ${code}.`;
     throw new NoWitness(`${what} ${trace.join("\n")}`.trim());
   };
   const logging = onLog

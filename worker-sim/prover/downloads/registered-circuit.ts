@@ -31,6 +31,8 @@ export const registeredCircuit = z.object({
   name: identifier,
   vk_hash: z.string(),
   system: z.string(),
+  /** Lists omit the key, so a pool reads it separately for the circuits that need it. */
+  verifying_key: z.object({ curve: z.string() }).optional().catch(undefined),
   /** Set only for SP1 programs. */
   program_vkey: z.string().optional(),
   signals: z
@@ -74,7 +76,12 @@ export function inputOf(circuit: RegisteredCircuit, job: ProofJob): Record<strin
   return { ...input, ...(signal === undefined ? {} : { [signal.name]: context }) };
 }
 
-export function threadJobOf(circuit: RegisteredCircuit, job: ProofJob, files?: CircuitFiles): ThreadJob {
+export interface CircuitJob extends ThreadJob {
+  /** The curve that the circuit's verifying key names, if the pool has read that key. */
+  readonly curve?: string | undefined;
+}
+
+export function threadJobOf(circuit: RegisteredCircuit, job: ProofJob, files?: CircuitFiles): CircuitJob {
   const inputs = new Set(elementNames(circuit.signals.filter(({ from }) => from !== undefined)));
   const expected = elementNames(circuit.signals).map((name, i) => ({
     name,
@@ -88,6 +95,7 @@ export function threadJobOf(circuit: RegisteredCircuit, job: ProofJob, files?: C
     ...(files && { files }),
     wasm_sha256: circuit.artifacts.wasm?.sha256,
     inputs: circuit.inputs,
+    curve: circuit.verifying_key?.curve,
     expected,
   };
 }
