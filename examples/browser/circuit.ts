@@ -54,7 +54,7 @@ async function countPublicSignals(r1cs: string): Promise<number> {
 }
 
 /**
- * Compares the key with the `.r1cs` file next to `sym`, as `troika circuits add` does. The key determines how
+ * Compares the key's public signals with the `.r1cs` file next to `sym`. The key determines how
  * many signals the page treats as public, so an outdated one can make it send a private input unencrypted.
  */
 export async function checkKey(
