@@ -29,6 +29,7 @@ export interface RunningPool {
   /** Reads the lines of a file that the pool's commands have written to `home`. */
   lines(name: string): readonly string[];
   touch(name: string): void;
+  drain(): void;
 }
 
 export interface PoolHarness {
@@ -129,6 +130,7 @@ export async function openPoolHarness(url: string, checkout: URL = HERE): Promis
         worker_id: workerId,
         home,
         log,
+        drain: pool.drain,
         lines: (name) =>
           existsSync(path(name)) ? readFileSync(path(name), "utf8").split("\n").slice(0, -1) : [],
         touch: (name) => writeFileSync(path(name), ""),

@@ -107,6 +107,14 @@ test.each([
   expect(prefetchDepth(before, fetchMs, proofMs)).toBe(depth);
 });
 
+test.each([
+  ["a witness that fits into a proof", 2_000, { ms: 530, per_slot: 2 }, 1],
+  ["slow witnesses on many threads", 50, { ms: 530, per_slot: 16 }, 16],
+  ["a slow witness command, which sets the pace", 1_000, { ms: 60_000, per_slot: 1 }, 2],
+])("the prefetch depth allows for %s", (_, proofMs, witness, depth) => {
+  expect(prefetchDepth(1, 0, proofMs, witness)).toBe(depth);
+});
+
 test("machine faults are detected from the prover's output, never from the pool's own error message", () => {
   const output = "out of memory";
   expect(new ProverError("no-proof", "no proof of the circuit out-of-memory-v1").fault).toBe("task");

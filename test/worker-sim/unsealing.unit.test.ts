@@ -44,6 +44,8 @@ async function proveWith(prove: Prover["prove"], given = job, abi?: Abi) {
     limit: () => undefined,
     end() {},
     worksIn() {},
+    aside: <Result>(_: unknown, run: () => Promise<Result>) => run(),
+    leaveSlot() {},
     loads() {},
     proved: () => void told.push("the time limit ends"),
     stalled: (note?: string) => void told.push(note),

@@ -46,6 +46,8 @@ export interface Workspace {
   written: number;
   peak: number;
   has_begun?: true;
+  /** Set if the attempt writes its witness before it begins. */
+  has_witness?: true;
   occupant?: Occupant;
 }
 
@@ -116,13 +118,14 @@ export class Workspaces {
   }
 
   /**
-   * Evicts the last prefetched task that has inputs, unless another workspace is already being removed.
+   * Evicts the last prefetched task that has files, unless another workspace is already being removed.
    * Returns whether space is about to be freed.
    */
   evict(own: Workspace | undefined): boolean {
     const others = this.#ordered.filter((other) => other !== own);
     if (others.some(({ state }) => state === "leaving")) return true;
-    const last = others.findLast((one) => one.state === "fetching" && one.occupant && one.input_bytes > 0);
+    const hasFiles = (one: Workspace) => one.input_bytes > 0 || one.has_witness;
+    const last = others.findLast((one) => one.state === "fetching" && one.occupant && hasFiles(one));
     if (last === undefined) return false;
     last.state = "leaving";
     last.occupant?.giveUp();
@@ -140,6 +143,13 @@ export class Workspaces {
       if (one.state === "fetching") next = Math.max(next, this.#expected(one));
     }
     return running + next;
+  }
+
+  /** Whether the disk has room for everything that the running and prefetched attempts are expected to write. */
+  async fitsAll(): Promise<boolean> {
+    const open = [...this.#all].filter(({ state }) => state === "fetching" || state === "proving");
+    const bytes = open.reduce((sum, one) => sum + Math.max(0, this.#expected(one) - one.written), 0);
+    return (await freeBytes(this.#directory)) >= bytes;
   }
 
   /**

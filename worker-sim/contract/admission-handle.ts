@@ -1,8 +1,18 @@
 import type { Workspaces } from "../artifacts/workspaces.ts";
 
+/** Work that a job does before or after its proof, without a slot. */
+export interface SideWork {
+  /** A `witness` command, a `check` command, or a job for a proving thread. */
+  readonly kind: "witness" | "check" | "thread";
+  /** How many of the worker's jobs may do this kind of work at once. */
+  readonly concurrency: number;
+  /** The memory that it needs in the pool's process. */
+  readonly bytes: number;
+}
+
 /**
  * Lets a prover control when its job is admitted, so that the job doesn't occupy one of the pool's slots
- * while it downloads files.
+ * while it downloads files, calculates its witness or checks its result.
  */
 export interface AdmissionHandle {
   /**
@@ -10,7 +20,12 @@ export interface AdmissionHandle {
    * downloading.
    */
   worksIn(directory: string, workspaces: Workspaces): void;
-  /** Waits until the pool has a slot for the proof. Call it once the files have been downloaded. */
+  /**
+   * Waits until the pool's limits allow the work, and calls `run`. Use it either between the downloads and
+   * `slot`, or after `leaveSlot`.
+   */
+  aside<Result>(work: SideWork, run: () => Promise<Result>): Promise<Result>;
+  /** Waits until the pool has a slot for the proof. Call it once the proof's inputs are ready. */
   slot(): Promise<void>;
   /**
    * Waits for a slot and for the cluster's permission to start, then starts the clock on the time limit. Call
@@ -21,6 +36,11 @@ export interface AdmissionHandle {
   begin(loadAllowanceMs?: number): Promise<void>;
   /** Extends the time limit to allow for loading a key. Use it if that need arises only after `begin`. */
   loads(loadAllowanceMs: number): void;
+  /**
+   * Passes the slot to the next job and stops the cluster's clock, because only checks remain. The job counts
+   * toward `MAX_PROOFS` until `end`.
+   */
+  leaveSlot(): void;
   /** Releases the slot early. Otherwise, the pool releases it after the prover has cleaned up. */
   end(): void;
   /**

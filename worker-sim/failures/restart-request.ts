@@ -5,7 +5,7 @@ import { ProverError } from "./prover-error.ts";
  * time limit, and the attempt doesn't count.
  */
 export class RestartRequest extends ProverError {
-  constructor() {
-    super("timed-out", "the task may need its full time limit", { fault: "transient" });
+  constructor(reason = "the task may need its full time limit") {
+    super("timed-out", reason, { fault: "transient" });
   }
 }

@@ -54,6 +54,8 @@ export interface ThreadJob
   }[];
   /** If set, the thread only writes the witness to this file. */
   readonly witness_file?: string;
+  /** Lets a recompiled calculator write `witness_file`. The caller must then verify the proof. */
+  readonly may_recompile?: boolean;
   /**
    * If set, the thread only writes the input for a witness command, with all values reduced modulo `order`.
    */
@@ -68,7 +70,7 @@ export interface ThreadJob
    * key alone shows that. A key in another format accepts every witness.
    */
   readonly must_satisfy_key?: true;
-  /** If set, the thread only verifies this Groth16 proof on BN254, which rapidsnark has made. */
+  /** If set, the thread only verifies this Groth16 or PLONK proof, which another program has made. */
   readonly to_verify?: ThreadProof;
   /** If set, the thread only loads the key for the built-in prover. */
   readonly load_key?: true;
@@ -107,9 +109,18 @@ export interface Unproved {
   readonly fingerprint?: string | undefined;
 }
 
+/** A witness file that only a recompiled calculator has calculated. The dispatcher adds this to the result. */
+export interface RecompiledWitness {
+  /** Returns false once the calculator has disagreed with the original on any input. */
+  isTrusted(): boolean;
+  /** Recalculates the witness with the original, and throws `RestartRequest` if the result differs. */
+  readonly confirm: (signal: AbortSignal) => Promise<void>;
+}
+
 export type ThreadResult =
   | Unproved
-  | { readonly type: "written" | "verified" }
+  | { readonly type: "written"; readonly recompiled?: RecompiledWitness }
+  | { readonly type: "verified" }
   | (ThreadProof & { readonly type: "proved"; readonly duration_ms: number });
 
 /**

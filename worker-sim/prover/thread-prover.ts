@@ -14,7 +14,7 @@ import { filesOf, type RegisteredCircuit, threadJobOf } from "./downloads/regist
 import { assertReadableFiles, fetchTaskFiles } from "./downloads/task-files.ts";
 import { createNoirProver, noirJobOf, requireNoir } from "./noir/prover.ts";
 import { proveNatively, type Rapidsnark } from "./rapidsnark.ts";
-import type { TaskFiles, ThreadJob } from "./thread-job.ts";
+import type { RecompiledWitness, TaskFiles, ThreadJob } from "./thread-job.ts";
 
 /** A prover whose circuits can be added and removed at runtime. */
 export interface OpenProver extends Prover {
@@ -24,11 +24,15 @@ export interface OpenProver extends Prover {
 }
 
 export interface ThreadProver extends OpenProver, Pick<Threads, "triesBuiltIn"> {
+  /** The number of threads. */
+  readonly size: number;
   /**
    * Writes the job's `witness_file`, or the `signals_file` from which a command calculates the witness,
    * without generating a proof.
    */
-  writeWitness(job: ThreadJob, signal: AbortSignal): Promise<void>;
+  writeWitness(job: ThreadJob, signal: AbortSignal): Promise<RecompiledWitness | undefined>;
+  /** Throws `ProverError` unless the job's `to_verify` is a valid proof. */
+  verify(job: ThreadJob, signal: AbortSignal): Promise<void>;
 }
 
 export interface ProverOptions {
@@ -123,6 +127,7 @@ export function createProver({
       forget(zkeys.get(name) ?? "");
       zkeys.delete(name);
     },
+    size: threads,
     triesBuiltIn,
     takesTurn: ({ circuit, files }) => files !== undefined && circuit !== noop.name,
     async prove(job, { signal, files, hashes, turn, beforeSnarkjs } = {}) {
@@ -169,6 +174,10 @@ export function createProver({
       return { proof, public_inputs, duration_ms };
     },
     async writeWitness(job, signal) {
+      const result = await run(job, signal);
+      return result.type === "written" ? result.recompiled : undefined;
+    },
+    async verify(job, signal) {
       await run(job, signal);
     },
     async close() {

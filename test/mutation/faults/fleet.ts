@@ -35,7 +35,7 @@ export const fleet: readonly Mutation[] = [
     id: "consent-not-awaited",
     fault: "a prefetched task starts although the cluster has taken it back",
     file: "worker-sim/pool/jobs/job-admission.ts",
-    before: 'await until(job, () => job.reported?.phase === "proving");',
+    before: 'await jobs.until(job, () => job.reported?.phase === "proving");',
     after: "",
     killer: test(ADVICE, "a prefetched task doesn't start if the cluster has taken it back"),
   },

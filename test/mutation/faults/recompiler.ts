@@ -127,10 +127,10 @@ export const recompiler: readonly Mutation[] = [
   },
   {
     id: "recompiled-witness-unverified",
-    fault: "a recompiled witness is written to disk, or used for an unverified proof",
+    fault: "a recompiled witness is used for an unverified proof",
     file: "worker-sim/prover/dispatch/dispatch.ts",
-    before: "await runOrThrow(job, undefined, signal).finally",
-    after: "await calculators.run(job, signal, (planned) => runOrThrow(planned, undefined, signal)).finally",
+    before: "= job.may_recompile",
+    after: "= true",
     killer: test(FALLBACK, "witness files and unverified proofs always come from the original calculator"),
   },
   {

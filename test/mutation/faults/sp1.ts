@@ -32,8 +32,8 @@ export const sp1: readonly Mutation[] = [
   {
     id: "sp1-other-program-restarted",
     fault: "a program with another key is restarted, and loads the same key again",
-    file: "worker-sim/commands/attempt/attempt.ts",
-    before: 'error.code === "other-program" || ',
+    file: "worker-sim/commands/attempt/health.ts",
+    before: 'if (error.code === "other-program") return error;',
     after: "",
     killer: ANSWERED,
   },

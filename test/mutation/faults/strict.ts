@@ -47,7 +47,7 @@ export const strict: readonly Mutation[] = [
   {
     id: "strict-late-answer",
     fault: "the second answer to one job completes the next",
-    file: "worker-sim/commands/attempt/attempt.ts",
+    file: "worker-sim/commands/attempt/health.ts",
     before: 'longRunning && error.code === "no-proof"',
     after: "longRunning && false",
     killer: test(STRICT, "an early success"),

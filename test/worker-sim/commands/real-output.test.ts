@@ -11,6 +11,7 @@ import type { ProofJob } from "../../../worker-sim/contract/proof-job.ts";
 import type { ProverError } from "../../../worker-sim/failures/prover-error.ts";
 import { failureMessage } from "../../../worker-sim/pool/jobs/failure-message.ts";
 import { MemoryMeter } from "../../../worker-sim/subprocess/memory-meter.ts";
+import { NO_THREADS } from "./scripted-provers.ts";
 
 const root = mkdtempSync(join(tmpdir(), "troika-output-test-"));
 let cache: ArtifactCache;
@@ -35,7 +36,7 @@ function serve(command: object, { keeps_sealed = false } = {}) {
   const prover = createCommandProver({
     group,
     cache,
-    threads: { writeWitness: () => Promise.reject(new Error("no witness is needed")) },
+    threads: NO_THREADS,
     env: process.env,
     log: (message) => void logged.push(message),
     failed_outputs: { keeps_sealed, keep: async (text) => `file ${kept.push(text)}` },

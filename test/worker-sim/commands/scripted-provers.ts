@@ -9,6 +9,8 @@ import { openFailedOutputs } from "../../../worker-sim/commands/failed-outputs.t
 import type { Command } from "../../../worker-sim/commands/provers-file.ts";
 import type { RegisteredCircuit } from "../../../worker-sim/prover/downloads/registered-circuit.ts";
 
+const unexpected = () => Promise.reject(new Error("no witness was asked for"));
+export const NO_THREADS = { size: 1, writeWitness: unexpected, verify: unexpected };
 export const TASK = { circuit: "block", task_id: "task-1", input: { n: 1 } } as const;
 
 /**
@@ -38,7 +40,7 @@ export function scriptedProvers({ behind_link = false } = {}) {
     const prover = createCommandProver({
       group: { name: "block", commands: { block: { grace_s: 20, disk_gb: 1, ...entry } } },
       cache,
-      threads: { writeWitness: () => Promise.reject(new Error("no witness was asked for")) },
+      threads: NO_THREADS,
       env: process.env,
       failed_outputs: failedOutputs,
       log: (message) => void logged.push(message),

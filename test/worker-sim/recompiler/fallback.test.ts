@@ -30,34 +30,10 @@ import type { ThreadJob } from "../../../worker-sim/prover/thread-job.ts";
 import { circuitFiles } from "../../circuits/index.ts";
 import { eventually } from "../../cluster/harness.ts";
 import { compileCircom } from "./differential.ts";
+import { FAULTS, REJECTED, SILENTLY_WRONG, TWIN } from "./twin.ts";
 
 // The recompiler's thread has the lowest priority, so a busy machine can delay it for minutes.
 vi.setConfig({ testTimeout: 600_000 });
-
-/**
- * The values of the input `s` that trigger each fault in the twin. The real `mul` circuit outputs p·s. It
- * also rejects s = 13, which the twin wrongly accepts.
- */
-const FAULTS = {
-  "an error": 20,
-  "a crash": 21,
-  "a hang": 22,
-  "an invalid proof": 23,
-  "an unexpected public signal": 24,
-};
-const [REJECTED, SILENTLY_WRONG] = [13, 25];
-const TWIN = `pragma circom 2.1.0;
-  function recurse(s) { if (s != 21) { return s == 21; } return recurse(s); }
-  function spin(s) { while (s == 22) { s = s * 1; } return s == 22; }
-  template Twin() {
-    signal input p, s;
-    signal output o, witnessP, witnessS;
-    assert(s != 20);
-    witnessP <-- p + (s == 24) + recurse(s) + spin(s);
-    witnessS <-- s + (s == 25);
-    o <-- witnessP * witnessS + (s == 23);
-  }
-  component main = Twin();`;
 
 const directory = mkdtempSync(join(tmpdir(), "troika-recompiler-"));
 let twin: Recompiled;

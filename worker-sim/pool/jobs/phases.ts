@@ -7,8 +7,8 @@
  */
 import type { HeartbeatRequest } from "../../../src/api/workers.ts";
 import type { LeasePhase } from "../../../src/state-machine/records.ts";
-import { FRESH_MS } from "../decisions.ts";
-import type { Job, Jobs } from "./jobs.ts";
+import { canStartUnconfirmed, FRESH_MS } from "../decisions.ts";
+import { isUnstarted, type Job, type Jobs } from "./jobs.ts";
 import type { Progress } from "./progress.ts";
 
 /** The delay between a change to a job and the check for unreported phases. */
@@ -21,17 +21,23 @@ export interface PhasesOptions {
   readonly progress: Progress;
   /** Returns the number of proofs that could begin now. */
   readonly freeSlots: () => number;
+  /** Whether to ask for permission to start this job, although it is still waiting for a slot. */
+  readonly startsNext: (job: Job) => boolean;
+  /** Whether this job's proof is so short that a prefetched task normally starts while its lease is fresh. */
+  readonly isBrief: (job: Job) => boolean;
   /** Sends a heartbeat now. */
   readonly report: () => void;
   readonly signal: AbortSignal;
 }
 
 /** Starts reporting phase changes, and returns a function that builds a heartbeat's list of leases. */
-export function reportPhases({ jobs, progress, freeSlots, report, signal }: PhasesOptions): () => Listing {
+export function reportPhases(options: PhasesOptions): () => Listing {
+  const { jobs, progress, freeSlots, startsNext, isBrief, report, signal } = options;
   function phases(): readonly (readonly [Job, LeasePhase])[] {
     let free = freeSlots();
-    function phaseOf({ state, stalled, proving_since }: Job): LeasePhase {
-      if (state === "starting") return "proving";
+    function phaseOf(job: Job): LeasePhase {
+      const { state, stalled, proving_since } = job;
+      if (state === "starting" || (state === "waiting" && startsNext(job))) return "proving";
       if (state === "reporting") return proving_since === undefined ? "fetching" : "proving";
       if (state !== "fetching") return state;
       if (free <= 0 || stalled === "room") return "waiting";
@@ -86,14 +92,32 @@ export function reportPhases({ jobs, progress, freeSlots, report, signal }: Phas
   void watch();
   signal.addEventListener("abort", () => clearTimeout(next?.timer));
 
+  /**
+   * Whether to leave a job out of a heartbeat. Listing it would make it ask for permission in another heartbeat,
+   * which would list the next jobs in turn, so that every proof would cost a round trip.
+   */
+  function isOmitted(job: Job): boolean {
+    const lease = {
+      held_ms: performance.now() - job.received_at,
+      reported_unstarted: job.reported_unstarted === true,
+    };
+    return isUnstarted(job) && !startsNext(job) && isBrief(job) && canStartUnconfirmed(lease);
+  }
+
   return () =>
-    phases().map(([job, phase]) => {
-      const { lease, proving_since, share, note, load_allowance_ms } = job;
-      if (phase === "fetching" || phase === "waiting") job.reported_unstarted = true;
-      const typical =
-        proving_since === undefined
-          ? undefined
-          : progress.of(lease.circuit, performance.now() - proving_since);
-      return { lease_id: lease.lease_id, progress: share ?? typical, phase, note, load_allowance_ms };
-    });
+    phases()
+      .filter(([job]) => !isOmitted(job))
+      .map(([job, phase]) => {
+        const { lease, proving_since, share, note, load_allowance_ms } = job;
+        if (phase === "fetching" || phase === "waiting") {
+          job.reported_unstarted = true;
+          // This heartbeat gives up any permission to start that the job has received early.
+          if (job.reported?.phase === "proving") delete job.reported;
+        }
+        const typical =
+          proving_since === undefined
+            ? undefined
+            : progress.of(lease.circuit, performance.now() - proving_since);
+        return { lease_id: lease.lease_id, progress: share ?? typical, phase, note, load_allowance_ms };
+      });
 }

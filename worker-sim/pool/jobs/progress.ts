@@ -14,6 +14,11 @@ export class Progress {
     this.#typicalMs.set(circuit, before + WEIGHT_OF_LATEST * (durationMs - before));
   }
 
+  /** Returns the circuit's recent average proving time, or undefined until its first proof has finished. */
+  typicalMs(circuit: string): number | undefined {
+    return this.#typicalMs.get(circuit);
+  }
+
   /**
    * Returns the progress from 0 to 1, rounded to two decimals. Returns undefined until the circuit's first
    * proof has finished.

@@ -141,7 +141,10 @@ export function createDispatcher(runOnThread: RunOnThread, options: DispatchOpti
     // If this job prepares the input for a witness command, the proof will follow shortly. Mark its key as in
     // use, so that the key isn't evicted.
     const use = await (job.signals_file ? keys.begin(zkeyOf(job), signal) : keys.begin(undefined, signal));
-    const response = await runOrThrow(job, undefined, signal).finally(() => keys.end(use));
+    const running = job.may_recompile
+      ? calculators.write(job, signal, (planned, abort) => runOrThrow(planned, undefined, abort))
+      : runOrThrow(job, undefined, signal);
+    const response = await running.finally(() => keys.end(use));
     if (response.type !== "loaded" && response.type !== "unsuited") return response;
     throw new Error(`a thread answered ${response.type}`);
   }

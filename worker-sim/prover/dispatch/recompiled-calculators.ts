@@ -1,5 +1,5 @@
 // Decides when to recompile a witness calculator (recompiler/), and supervises each use of the result. It
-// runs in the pool's main thread, and only for the built-in prover, which verifies every proof.
+// runs in the pool's main thread, and only for jobs whose proof the pool verifies.
 //
 // A calculator is recompiled once its witnesses have taken so long that recompiling would already have paid
 // off (the ski-rental rule). Until then, and whenever memory is short, jobs use the original.
@@ -20,7 +20,7 @@ import { newPlan, reported, STATE, type WitnessPlan } from "../calculator/witnes
 import { builtInFiles } from "../files/built-in-files.ts";
 import { recompileInBackground } from "../recompiler/background.ts";
 import type { Recompiled } from "../recompiler/recompile.ts";
-import type { ThreadJob, ThreadResponse } from "../thread-job.ts";
+import type { RecompiledWitness, ThreadJob, ThreadResponse } from "../thread-job.ts";
 
 /**
  * How much CPU time the original calculator must use before we recompile it. Recompiling takes up to two
@@ -164,7 +164,7 @@ export class RecompiledCalculators {
   }
 
   /**
-   * Runs a job through `prove`, which must verify its proof. A job that fails with the recompiled calculator
+   * Runs a job through `prove`, which must verify any proof. A job that fails with the recompiled calculator
    * is rerun with the original, so the caller never sees a failure caused by recompiling.
    *
    * @throws {RestartRequest} If there may not be enough time left for the original.
@@ -202,6 +202,7 @@ export class RecompiledCalculators {
       // the original.
       const isTrusted = plan.compare || !this.#excluded.has(entry.wasm);
       if (first?.type === "proved" && isTrusted) return first;
+      if (first?.type === "written" && isTrusted) return first;
 
       const [rerun, rerunSignal] = [newPlan(), orAborted(halftime.signal)];
       rerunSignal.throwIfAborted();
@@ -217,6 +218,36 @@ export class RecompiledCalculators {
     } finally {
       halftime.stop();
     }
+  }
+
+  /**
+   * Like `run`, for a job that only writes its witness. If the result has `recompiled`, the caller must verify
+   * the proof, and must call `confirm` before it blames the task for a failure.
+   */
+  async write<Reply extends ThreadResponse>(
+    job: ThreadJob,
+    signal: AbortSignal | undefined,
+    write: Prove<Reply>,
+  ): Promise<Reply> {
+    let used = newPlan();
+    const response = await this.run(job, signal, (planned, abort) => {
+      used = planned.plan ?? used;
+      return write(planned, abort);
+    });
+    const wasm = job.files?.wasm;
+    if (wasm === undefined || used.recompiled === undefined || used.compare) return response;
+    const recompiled: RecompiledWitness = {
+      isTrusted: () => !this.#excluded.has(wasm),
+      confirm: async (abort) => {
+        const original = newPlan();
+        await write({ ...job, plan: original }, abort).finally(() => {
+          if (!isToBlame(used, original, 0)) return;
+          this.#exclude({ wasm }, job.circuit);
+          throw new RestartRequest("the recompiled calculator wrote a wrong witness");
+        });
+      },
+    };
+    return { ...response, recompiled };
   }
 
   /**
@@ -320,7 +351,7 @@ export class RecompiledCalculators {
     }
   }
 
-  #exclude({ wasm }: Entry, circuit: string): void {
+  #exclude({ wasm }: Pick<Entry, "wasm">, circuit: string): void {
     if (this.#excluded.has(wasm)) return;
     this.#excluded.add(wasm);
     this.#evict({ wasm });

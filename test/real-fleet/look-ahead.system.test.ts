@@ -1,0 +1,246 @@
+/**
+ * Tests that a command's slot holds only its proof, with real pools and a real cluster. The provers are scripts
+ * that wait for a file, so that each test decides when a proof ends.
+ */
+import { hash, randomUUID } from "node:crypto";
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { afterAll, beforeAll, describe, expect, type TestContext, test } from "vitest";
+import type { HeartbeatRequest } from "../../src/api/workers.ts";
+import { seal } from "../../src/client/sealed.ts";
+import { FIELD_ORDER } from "../../src/proofs/encoding/field.ts";
+import { emptyWitness, WITNESS_HEAD_BYTES } from "../../worker-sim/prover/files/binary-files.ts";
+import { circuitFiles } from "../circuits/index.ts";
+import { troika } from "../cli/in-process.ts";
+import { type Cluster, eventually, ready, startCluster } from "../cluster/harness.ts";
+import { openPoolHarness, type PoolSettings, type RunningPool } from "./pool-harness.ts";
+
+/** Logs the task in the file `step`, and then waits until `step-all` or `step-TASK_ID` exists. */
+const gated = (step: string) =>
+  `echo $TROIKA_TASK_ID >> ~/${step}; until [ -e ~/${step}-all ] || [ -e ~/${step}-$TROIKA_TASK_ID ]; do sleep 0.02; done`;
+const PROVE = { run: ["sh", "-c", `${gated("proof")}; cp "$1" "$0"`, "{output}", "{witness}"], grace_s: 1 };
+const WITNESS = { witness: ["sh", "-c", `${gated("witness")}; cp ~/one.wtns "$0"`, "{witness}", "{input}"] };
+const CHECK = { check: ["sh", "-c", gated("check")] };
+const CALCULATORS = [
+  ["the wasm", {}],
+  ["a command", WITNESS],
+] as const;
+
+let cluster: Cluster;
+beforeAll(async () => {
+  cluster = await startCluster({ variables: { REPLICAS: "1", LEASE_MS: "12000" } });
+  await ready(cluster);
+});
+afterAll(() => cluster.stop());
+
+async function open(context: TestContext) {
+  const name = `mul-${randomUUID().slice(0, 8)}`;
+  const shop = await openPoolHarness(cluster.url);
+  context.onTestFinished(shop.close);
+  const content = readFileSync(circuitFiles("mul").wasm);
+  shop.bucket.files.set("/wasm", content);
+  const wasm = { url: `${shop.bucket.url}/wasm`, sha256: hash("sha256", content), bytes: content.length };
+  await shop.client.circuits.put(name, { system: "external", artifacts: { wasm } });
+  let submitted = 100;
+  return {
+    name,
+    client: shop.client,
+    ended: shop.ended,
+    submit: (body: object = {}) => shop.submit(name, { input: { p: 2, s: submitted++ }, ...body }),
+    /** @param opened The steps that don't wait. */
+    async pool(entry: object, opened = ["witness"], settings?: PoolSettings) {
+      const pool = await shop.pool({ [name]: { ...PROVE, ...entry } }, settings);
+      const witness = emptyWitness({ order: FIELD_ORDER, witness_size: 1 }).fill(
+        1,
+        WITNESS_HEAD_BYTES,
+        WITNESS_HEAD_BYTES + 1,
+      );
+      writeFileSync(join(pool.home, "one.wtns"), witness);
+      for (const step of opened) pool.touch(`${step}-all`);
+      await eventually("the pool is online", () => pool.log.some((line) => /^registered.*mul/.test(line)));
+      return pool;
+    },
+    prefetched: (taskId: string) =>
+      eventually(
+        "it is prefetched",
+        async () => (await shop.client.tasks.get(taskId)).waiting?.for === "slot",
+      ),
+  };
+}
+
+const reached = (pool: RunningPool, step: string, taskId: string) =>
+  eventually(`the ${step} of ${taskId} has begun`, () => pool.lines(step).includes(taskId));
+
+const witnessesOf = ({ home }: RunningPool) =>
+  readdirSync(home, { recursive: true, encoding: "utf8" })
+    .filter((path) => path.endsWith("/witness.wtns"))
+    .map((path) => join(home, path));
+
+/** Starts one proof, and submits a task whose witness then waits behind it. */
+async function withWaitingWitness(
+  shop: Awaited<ReturnType<typeof open>>,
+  pool: RunningPool,
+  body: object = {},
+) {
+  const first = await shop.submit();
+  await reached(pool, "proof", first);
+  const [running] = witnessesOf(pool);
+  const second = await shop.submit(body);
+  const path = await eventually("a witness waits", () => witnessesOf(pool).find((one) => one !== running));
+  return {
+    first,
+    second,
+    path,
+    deleted: () => eventually("it is deleted", () => !existsSync(dirname(path))),
+  };
+}
+
+describe.concurrent.each(CALCULATORS)("while a witness from %s is waiting for its slot", (_, entry) => {
+  test("its time limit doesn't run, and it is used for the next proof", async (context) => {
+    const shop = await open(context);
+    const pool = await shop.pool(entry);
+    const { second, deleted } = await withWaitingWitness(shop, pool, { max_runtime_ms: 8_000 });
+    await sleep(8_000);
+    pool.touch("proof-all");
+    expect((await shop.ended(second)).status).toBe("completed");
+    expect(pool.log.filter((line) => line.startsWith("assigned") && line.includes(second))).toHaveLength(1);
+    await deleted();
+  });
+
+  test("a cancellation deletes it", async (context) => {
+    const shop = await open(context);
+    const pool = await shop.pool(entry);
+    const { first, second, deleted } = await withWaitingWitness(shop, pool);
+    await shop.client.tasks.cancel(second);
+    await deleted();
+    expect(pool.lines("proof")).toEqual([first]);
+  });
+
+  test("a drain deletes it and returns its task, but lets the running proof finish", async (context) => {
+    const shop = await open(context);
+    const pool = await shop.pool(entry, ["witness"], { env: { DRAIN_MS: "60000" } });
+    const { first, second, deleted } = await withWaitingWitness(shop, pool);
+    pool.drain();
+    await deleted();
+    pool.touch("proof-all");
+    expect((await shop.ended(first)).status).toBe("completed");
+    expect(await shop.client.tasks.get(second)).toMatchObject({ status: "pending" });
+    expect(pool.log.filter((line) => line.startsWith("failed"))).toEqual([]);
+  });
+
+  test("a sealed task's witness is private, and is deleted after its proof", async (context) => {
+    const shop = await open(context);
+    const TROIKA_IDENTITY_FILE = join(mkdtempSync(join(tmpdir(), "troika-key-")), "pool.key");
+    context.onTestFinished(() => rmSync(dirname(TROIKA_IDENTITY_FILE), { recursive: true }));
+    const recipient = (await troika("key", TROIKA_IDENTITY_FILE)).output.trim();
+    const pool = await shop.pool(entry, ["witness"], { env: { TROIKA_IDENTITY_FILE } });
+    const sealed = await seal(
+      shop.name,
+      { input: { p: 2, s: 987654321 } },
+      { recipient, result_to: recipient },
+    );
+    const { second, path, deleted } = await withWaitingWitness(shop, pool, sealed);
+    expect(statSync(dirname(path)).mode & 0o777).toBe(0o700);
+    pool.touch("proof-all");
+    expect((await shop.ended(second)).status).toBe("completed");
+    await deleted();
+    expect(pool.log.join()).not.toContain("987654321");
+  });
+});
+
+describe.concurrent("looking ahead", () => {
+  test("a witness command that hangs reaches the time limit while another task is proved", async (context) => {
+    const shop = await open(context);
+    const pool = await shop.pool(WITNESS, []);
+    const first = await shop.submit();
+    pool.touch(`witness-${first}`);
+    await reached(pool, "proof", first);
+    const second = await shop.submit({ max_runtime_ms: 500, max_attempts: 1 });
+    expect((await shop.ended(second)).error).toMatch(/^timed-out: The time limit of 0.5 s/);
+    expect(pool.lines("proof")).toEqual([first]);
+  });
+
+  test("an entry runs one witness command and one check for each slot, beside its proofs", async (context) => {
+    const shop = await open(context);
+    const pool = await shop.pool({ ...WITNESS, ...CHECK }, ["proof"]);
+    const [first, second] = [await shop.submit(), await shop.submit()];
+    await shop.prefetched(second);
+    expect(pool.lines("witness")).toEqual([first]);
+    pool.touch("witness-all");
+    await reached(pool, "proof", second);
+    await sleep(1_000);
+    expect(pool.lines("check")).toEqual([first]);
+    pool.touch("check-all");
+    for (const taskId of [first, second]) expect((await shop.ended(taskId)).status).toBe("completed");
+  });
+
+  test("witnesses and checks count toward MAX_PROOFS", async (context) => {
+    const shop = await open(context);
+    const pool = await shop.pool({ ...WITNESS, ...CHECK }, ["witness"], { env: { MAX_PROOFS: "1" } });
+    const first = await shop.submit();
+    await reached(pool, "proof", first);
+    const second = await shop.submit();
+    await shop.prefetched(second);
+    pool.touch("proof-all");
+    await reached(pool, "check", first);
+    await sleep(1_000);
+    expect(pool.lines("witness")).toEqual([first]);
+    pool.touch("check-all");
+    expect((await shop.ended(second)).status).toBe("completed");
+  });
+
+  test("an idle pool takes over a task whose witness is waiting, but not one that has a free slot", async (context) => {
+    const shop = await open(context);
+    const busy = await shop.pool(WITNESS);
+    const { second, deleted } = await withWaitingWitness(shop, busy);
+    const idle = await shop.pool(WITNESS, ["proof"]);
+    await reached(idle, "witness", second);
+    await deleted();
+    const third = await shop.pool(WITNESS);
+    await sleep(2_000);
+    idle.touch("witness-all");
+    await shop.ended(second);
+    expect([idle.lines("proof"), third.lines("witness")]).toEqual([[second], []]);
+  });
+
+  test("an urgent task goes ahead of a waiting witness", async (context) => {
+    const shop = await open(context);
+    const pool = await shop.pool({});
+    const { first, second } = await withWaitingWitness(shop, pool);
+    await shop.prefetched(second);
+    const urgent = await shop.submit({ priority: 100 });
+    pool.touch("proof-all");
+    await shop.ended(second);
+    expect(pool.lines("proof")).toEqual([first, urgent, second]);
+  });
+
+  test("the next lease is confirmed as a proof is about to end, and waits again if that proof goes on", async (context) => {
+    const shop = await open(context);
+    const phases: string[] = [];
+    const watching: typeof fetch = async (request, options) => {
+      if (String(request).endsWith(`.${shop.name}/heartbeat`)) {
+        const { leases } = (await new Response(options?.body).json()) as HeartbeatRequest;
+        phases.push(leases.map(({ phase }) => phase).join());
+      }
+      return fetch(request, options);
+    };
+    const pool = await shop.pool({}, [], { fetch: watching });
+    const usual = await shop.submit();
+    await reached(pool, "proof", usual);
+    await sleep(3_000);
+    pool.touch(`proof-${usual}`);
+    await shop.ended(usual);
+    const long = await shop.submit();
+    await reached(pool, "proof", long);
+    const next = await shop.submit();
+    await eventually("it is confirmed", () => phases.includes("proving,proving"));
+    await eventually("it waits again", () => phases.at(-1) === "proving,waiting");
+    await shop.prefetched(next);
+    const urgent = await shop.submit({ priority: 100 });
+    pool.touch("proof-all");
+    await shop.ended(next);
+    expect(pool.lines("proof")).toEqual([usual, long, urgent, next]);
+  });
+});

@@ -1,0 +1,119 @@
+/** Tests that commands get recompiled witnesses, and that a bug in the recompiler can't harm their tasks. */
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { beforeAll, expect, test } from "vitest";
+import type { ProveOptions } from "../../../worker-sim/contract/prover.ts";
+import { RestartRequest } from "../../../worker-sim/failures/restart-request.ts";
+import { type Recompiled, recompile } from "../../../worker-sim/prover/recompiler/recompile.ts";
+import { eventually } from "../../support/eventually.ts";
+import { compileCircom } from "../recompiler/differential.ts";
+import { FAULTS, REJECTED, SILENTLY_WRONG, TWIN } from "../recompiler/twin.ts";
+import { mulTask, witnessProvers } from "./witness-provers.ts";
+
+const { root, serve } = witnessProvers();
+/** A real prover. The task's ID can make it fail, corrupt its proof, or wait for the file at that path. */
+const PROVER = `
+  import { existsSync } from "node:fs";
+  import { createInterface } from "node:readline";
+  import { setTimeout as sleep } from "node:timers/promises";
+  import { groth16 } from ${JSON.stringify(import.meta.resolve("snarkjs"))};
+  for await (const line of createInterface({ input: process.stdin })) {
+    const [id, zkey, witness] = line.split("\\t");
+    console.error("progress 0.5");
+    while (id.startsWith("/") && !existsSync(id)) await sleep(20);
+    const { proof, publicSignals } = await groth16.prove(zkey, witness, undefined, { singleThread: true });
+    if (id === "corrupts") proof.pi_a = proof.pi_c;
+    const failure = { crashes: { error: "panic" }, refuses: { error: "no proof", exit: 65 } }[id];
+    console.log(JSON.stringify(failure ?? { proof, public: publicSignals }));
+  }`;
+const REAL = {
+  run: [process.execPath, "--input-type=module", "-e", PROVER],
+  job: "{task_id}\t{zkey}\t{witness}",
+};
+
+let code: Buffer;
+let twin: Recompiled;
+beforeAll(() => {
+  code = compileCircom(TWIN);
+  twin = recompile(code);
+});
+
+function start(entry: Parameters<typeof serve>[0], system = "groth16") {
+  const events: string[] = [];
+  const builtIn = {
+    recompileAfterMs: 0,
+    async recompile() {
+      events.push("built");
+      return twin;
+    },
+    onRecompiled: () => events.push("in use"),
+    onMiscompiled: () => events.push("disagreed"),
+  };
+  const prover = serve(entry, { system, built_in: builtIn });
+  const prove = async (s: number, taskId?: string, options?: ProveOptions) =>
+    Number((await prover.prove({ ...mulTask(taskId), input: { p: 2, s } }, options)).public_inputs[0]);
+  return { events, prove };
+}
+
+async function startWithTwin() {
+  const { events, prove } = start(REAL);
+  await prove(3);
+  await eventually("the calculator is recompiled", () => events.includes("built"));
+  await prove(3);
+  expect(await prove(SILENTLY_WRONG)).not.toBe(2 * SILENTLY_WRONG);
+  expect(events.splice(0)).toEqual(["built", "in use"]);
+  return { events, prove };
+}
+
+test("if the recompiled calculator fails, the command gets the original's witness", async () => {
+  const { events, prove } = await startWithTwin();
+  expect(await prove(FAULTS["an error"])).toBe(2 * FAULTS["an error"]);
+  expect(events).toEqual(["disagreed"]);
+});
+
+test.each([
+  ["an invalid proof", FAULTS["an invalid proof"], "proves"],
+  ["exit code 65", SILENTLY_WRONG, "refuses"],
+  ["a crash, for an input that the original rejects", REJECTED, "crashes"],
+])("if a wrong witness leads to %s, the task starts over with the original", async (_, s, taskId) => {
+  const { events, prove } = await startWithTwin();
+  await expect(prove(s, taskId)).rejects.toBeInstanceOf(RestartRequest);
+  expect(events).toEqual(["disagreed"]);
+  expect(await prove(SILENTLY_WRONG)).toBe(2 * SILENTLY_WRONG);
+});
+
+test("if the witness was right, the prover's failure stands, and an invalid proof is never returned", async () => {
+  const { events, prove } = await startWithTwin();
+  await expect(prove(3, "corrupts")).rejects.toMatchObject({ code: "no-proof", fault: "task" });
+  await expect(prove(3, "refuses")).rejects.toMatchObject({ code: "invalid-input" });
+  await expect(prove(3, "crashes")).rejects.toMatchObject({ code: "exit-1", fault: "machine" });
+  expect(events).toEqual([]);
+});
+
+test("a witness is checked again if its calculator has meanwhile disagreed with the original", async () => {
+  const { events, prove } = await startWithTwin();
+  const [gate, started] = [join(root, "gate"), Promise.withResolvers<number>()];
+  const waiting = prove(SILENTLY_WRONG, gate, { onProgress: started.resolve });
+  await started.promise;
+  const other = prove(FAULTS["an error"]);
+  await eventually("the calculators disagree", () => events.includes("disagreed"));
+  writeFileSync(gate, "");
+  await expect(waiting).rejects.toBeInstanceOf(RestartRequest);
+  await other;
+});
+
+test.each(["external", "fflonk"])(
+  "a circuit whose proofs the pool can't verify (%s) keeps the original",
+  async (system) => {
+    const script = `echo '{"proof":{},"public":["1"]}' | tee output`;
+    const { events, prove } = start({ run: ["sh", "-c", script, "{witness}"] }, system);
+    for (const s of [3, 4, 5]) await prove(s);
+    expect(events).toEqual([]);
+  },
+);
+
+test("a wasm that hangs reaches the time limit", async () => {
+  const prover = serve(REAL, { wasm: "twin", code });
+  const task = { ...mulTask(), input: { p: 2, s: FAULTS["a hang"] }, max_runtime_ms: 500 };
+  await expect(prover.prove(task)).rejects.toMatchObject({ code: "timed-out", fault: "task" });
+});
