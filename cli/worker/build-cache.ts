@@ -5,7 +5,7 @@
 import { createHash } from "node:crypto";
 import {
   mkdirSync,
-  mkdtempSync,
+  mkdtempDisposableSync,
   readdirSync,
   readFileSync,
   renameSync,
@@ -64,14 +64,10 @@ function digestOfSources(root: string): string {
  * users may modify a host's directory.
  */
 async function filesOf(build: Builder): Promise<Files> {
-  const scratch = mkdtempSync(join(tmpdir(), "troika-build-"));
-  try {
-    const directory = join(scratch, "worker");
-    await build(directory);
-    return new Map(readdirSync(directory).map((name) => [name, readFileSync(join(directory, name))]));
-  } finally {
-    rmSync(scratch, { recursive: true, force: true });
-  }
+  using scratch = mkdtempDisposableSync(join(tmpdir(), "troika-build-"));
+  const directory = join(scratch.path, "worker");
+  await build(directory);
+  return new Map(readdirSync(directory).map((name) => [name, readFileSync(join(directory, name))]));
 }
 
 /**

@@ -29,7 +29,7 @@ export function slotUse(
 /**
  * Whether the worker runs one of the pool's prover commands. Such workers are named `<pool_id>.<circuit>`,
  * but IDs can contain dots too, so the prefix isn't enough. We also check the `pool_id` label, or the circuit
- * name for older pools that don't set it.
+ * name, because the workers in old logs lack that label.
  */
 export function isCommandOf(poolId: string, worker: Named & Pick<WorkerRecord, "circuits">): boolean {
   const { worker_id, labels, circuits } = worker;

@@ -48,6 +48,7 @@ export function historyView(state: State, { step, from = 0, to }: HistoryQuery):
 
 class Columns {
   readonly #length: number;
+  /** The time series of each count, by its offset in `COUNTED`. A histogram's bin stays empty until it is used. */
   readonly #columns: number[][];
 
   constructor(length: number) {
@@ -61,6 +62,7 @@ class Columns {
     return new Array<number>(this.#length).fill(0);
   }
 
+  /** Adds the counts of the nth step. */
   add(nth: number, counts: readonly number[]): void {
     for (let at = 0; at < counts.length; at++) {
       const count = counts[at] ?? 0;
@@ -79,7 +81,8 @@ class Columns {
   }
 
   view(boundsMs: readonly number[]): CircuitHistory {
-    const [submitted = [], completed = [], failed = [], lost = []] = this.#columns;
+    const count = (name: keyof typeof COUNTED): number[] => this.#columns[COUNTED[name]] ?? [];
+    // Regroups the histogram whose first bin has the offset `first`, and any finer bins, into `boundsMs`.
     const durations = (first: number, fineBoundsMs: readonly number[]): number[][] => {
       const bins = Array.from({ length: boundsMs.length + 1 }, (): number[] => []);
       const add = (ms: number, column: readonly number[] = []): void => {
@@ -92,10 +95,10 @@ class Columns {
       return bins;
     };
     return {
-      submitted,
-      completed,
-      failed,
-      lost,
+      submitted: count("submitted"),
+      completed: count("completed"),
+      failed: count("failed"),
+      lost: count("lost"),
       waiting: durations(COUNTED.waiting, []),
       proving: durations(COUNTED.proving, FINE_BOUNDS_MS),
     };
