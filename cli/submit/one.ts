@@ -7,7 +7,7 @@ import { releasingOnInterrupt } from "../connection/uploads.ts";
 import { checkArgument } from "./bare-input.ts";
 import { examineInputFile } from "./input-file.ts";
 import { conflictWithFlags, requestBody, type TaskFlags } from "./request.ts";
-import { type SealFlags, sealingOf, uploadSealed } from "./sealing.ts";
+import { type SealFlags, sealingOf, unsealedMistake, uploadSealed } from "./sealing.ts";
 import { advisingFile } from "./too-large.ts";
 
 export interface InputOptions extends Target, TaskFlags, SealFlags {
@@ -28,7 +28,7 @@ export function submitInput(client: Client, given: object, options: InputOptions
 async function checkAndSubmit(client: Client, given: object, options: InputOptions): Promise<Submission> {
   const circuit = await client.circuits.get(options.circuit);
   checkArgument(given, circuit);
-  const conflict = conflictWithFlags(given, circuit, options);
+  const conflict = conflictWithFlags(given, circuit, options) ?? unsealedMistake(given, circuit, options);
   if (conflict !== undefined) throw new Problem(`The input ${conflict}.`);
   const sealing = await sealingOf(options, circuit);
   const body = await requestBody(given, {

@@ -13,6 +13,7 @@ import { hashFile, type OwnFile } from "./input-directory.ts";
 import { openInputs, type Unparsed } from "./input-set.ts";
 import { conflictWithFlags, contentOf, type TaskFlags } from "./request.ts";
 import type { ResultDirectory } from "./result-directory.ts";
+import { type SealFlags, unsealedMistake } from "./sealing.ts";
 
 export interface Input extends Omit<Unparsed, "content"> {
   readonly given: object;
@@ -43,7 +44,7 @@ export interface Plan {
 interface PlanOptions {
   readonly each: string;
   readonly circuit: CircuitResponse;
-  readonly flags: TaskFlags;
+  readonly flags: TaskFlags & SealFlags;
   /** With `--as-file`, the name under which each file is attached, and the input that all tasks share. */
   readonly as_file?: { readonly name: string; readonly input: object } | undefined;
   readonly results: ResultDirectory | undefined;
@@ -94,7 +95,7 @@ export async function planRun(options: PlanOptions): Promise<Plan> {
         own = await hashFile(place, ownFiles.get(name));
         ownFiles.set(name, own);
       }
-      const conflict = conflictWithFlags(given, circuit, flags);
+      const conflict = conflictWithFlags(given, circuit, flags) ?? unsealedMistake(given, circuit, flags);
       if (conflict !== undefined) return { mistake: `${place} ${conflict}` };
       text = canonicalJson([
         circuit.name,

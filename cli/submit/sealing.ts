@@ -9,6 +9,7 @@ import { type Identities, isRecipient } from "../../src/client/age.ts";
 import type { Client, StoredFile } from "../../src/client/index.ts";
 import { type SealedFile, type Sealing, sealFile } from "../../src/client/sealed.ts";
 import { readIdentityFile } from "../../worker-sim/sealed/identity-file.ts";
+import { isSealed } from "../circuits/submission.ts";
 import { orProblem } from "../connection/errors.ts";
 import { withDependencies } from "../connection/modes.ts";
 import { type NamedPaths, transfer } from "../connection/transfers.ts";
@@ -95,6 +96,22 @@ export async function sealingOf(
     public: await publicNames(name, circuit, flags.public),
     result_to: resultTo ?? own ?? recipient,
   };
+}
+
+/**
+ * Describes why an input mustn't be sent: the user has given a sign of sealing, but neither the command nor the input
+ * itself seals it. Built-in circuits can't be sealed. An empty variable counts, as an empty `--seal` does.
+ */
+export function unsealedMistake(
+  given: object,
+  circuit: CircuitResponse,
+  flags: SealFlags,
+): string | undefined {
+  if (flags.seal !== undefined || circuit.source === "built-in" || isSealed(given)) return undefined;
+  if (flags.identity !== undefined)
+    return "would be sent unencrypted, although --identity is given. Add --seal RECIPIENT, or remove --identity";
+  if ((process.env.TROIKA_SEAL ?? "off") === "off") return undefined;
+  return "would be sent unencrypted, although TROIKA_SEAL is set. Add --seal RECIPIENT, or set TROIKA_SEAL=off";
 }
 
 export async function sealFiles(paths: NamedPaths): Promise<Readonly<Record<string, SealedFile>>> {

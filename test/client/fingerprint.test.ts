@@ -111,7 +111,7 @@ test("what the cluster can see counts, even if the fingerprint is the same", asy
     { files: atUrl("2") },
   ];
   const ids = new Set<string>();
-  for (const change of changes) ids.add(await send({ ...body, ...change }));
+  for (const change of changes) ids.add(await send({ ...body, sealed: { ...body.sealed }, ...change }));
   expect(ids.size).toBe(changes.length);
 });
 

@@ -5,7 +5,7 @@
 import { existsSync, globSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { text } from "node:stream/consumers";
 import { poseidon2 } from "poseidon-lite";
-import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { encryptText } from "../../src/client/age.ts";
 import { ExactNumber, type StoredFile } from "../../src/client/index.ts";
 import {
@@ -133,8 +133,11 @@ test("the client can submit a sealed task in a batch and decrypt its result", as
 
 test("an envelope copied to another task always fails with the same error, before any prover runs", async () => {
   const [data, other] = [await sealedFile(SECRET), await sealedFile("other")];
-  const { files, ...echo } = await sealEcho({ input: { secret: "1", a: 1 }, files: { data } });
-  const hash = await seal("hash", { input: INPUT }, { recipient, public: ["context"] });
+  // A thief has only copies, in which the client can't detect any changes.
+  const { files, ...echo } = structuredClone(
+    await sealEcho({ input: { secret: "1", a: 1 }, files: { data } }),
+  );
+  const hash = structuredClone(await seal("hash", { input: INPUT }, { recipient, public: ["context"] }));
   const runs = setting.runs();
   const copies: readonly (readonly [string, object])[] = [
     ["gossip", { ...echo, files }],
@@ -341,6 +344,45 @@ test("unsupported uses of sealing are rejected with a reason, and mistakes don't
     [["echo", '{"files":{"a":{"file_id":"a"}}}', "--seal", recipient], /file a is not sealed/i],
   ];
   for (const [args, reason] of mistakes) expect((await troika("submit", ...args)).text).toMatch(reason);
+});
+
+test("submit sends nothing unsealed once --identity or TROIKA_SEAL is given", async () => {
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const submit = async (...args: readonly string[]) => (await setting.troika("submit", ...args)).text;
+  const [key, lines, out] = [setting.at("sign.key"), setting.at("sign.jsonl"), setting.at("sign")];
+  const input = JSON.stringify({ secret: SECRET });
+  await setting.troika("key", key);
+  writeFileSync(lines, input);
+  const forms = [[input], ["--each", lines], ["--file", `data=${lines}`]];
+  for (const form of forms)
+    expect(await submit("echo", ...form, "--out", out, "--identity", key)).toContain("although --identity");
+  for (const value of [recipient, ""]) {
+    vi.stubEnv("TROIKA_SEAL", value);
+    for (const form of forms)
+      expect(await submit("echo", ...form, "--no-wait")).toContain("although TROIKA_SEAL");
+  }
+  const byHand = JSON.stringify(await sealEcho({ input: { secret: SECRET } }));
+  expect(await submit("echo", byHand, "--no-wait")).toContain("pending");
+  expect(await submit("merkle", '{"leaves":["5"]}', "--no-wait")).toContain("pending");
+  vi.stubEnv("TROIKA_SEAL", "off");
+  expect(await submit("echo", '{"open":1}', "--no-wait")).toContain("pending");
+});
+
+test("the client refuses an input or a file that was added after seal", async () => {
+  const { tasks, files } = setting.client;
+  const body = await sealEcho({ input: { secret: SECRET }, files: { data: await sealedFile(SECRET) } });
+  const plain = await files.upload(Buffer.from("plain"));
+  for (const [added, reason] of [
+    [{ input: { secret: SECRET } }, "input has changed since seal()"],
+    [{ files: { ...body.files, more: plain } }, "the file more was added after seal()"],
+  ] as const) {
+    const changed = { ...body, files: {}, ...added };
+    await expect(tasks.submit("echo", changed)).rejects.toThrow(reason);
+    await expect(tasks.batch([{ circuit: "echo", ...changed }])).rejects.toThrow(reason);
+  }
+  const edited = await sealEcho({});
+  Object.assign(edited.input, { secret: SECRET });
+  await expect(tasks.submit("echo", edited)).rejects.toThrow("input has changed");
 });
 
 test("the secret doesn't appear in any request, log, export or store, and is gone from the pool's disk", async () => {
