@@ -104,6 +104,10 @@ test("circuits add uploads its files, and an input file supplies private signals
     });
     await expect.poll(async () => (await client.tasks.get(misnamed.task_id)).error).toMatch(/^files-missing/);
     await client.tasks.cancel(misnamed.task_id);
+    if (name === "threads") {
+      const flags = ["--file", `input=${secret}`, "--file", `balances=${secret}`, "--max-attempts", "1"];
+      await expect(troika("submit", name, '{"p":2}', ...flags)).rejects.toThrow(/files-missing: .*balances/);
+    }
     // Both input files are invalid. The first contains a number that JSON.parse would round, and the second
     // contradicts the task's public input.
     for (const [signal, text] of Object.entries({ s: '{"s":12345678901234567891}', p: '{"p":5,"s":3}' }))
@@ -400,6 +404,12 @@ test("a witness-only circuit works with built-in and command provers, and reject
     const { output } = await submit('{"p":2}');
     expect(JSON.parse(output)).toMatchObject({ status: "completed", public_inputs: ["6", "2"] });
     await expect(submit('{"p":3}')).rejects.toThrow("signal p differs from");
+    // This witness is stale, and would prove that 2 × 5 is 6.
+    await expect(submit('{"p":2,"s":5}')).rejects.toThrow(/invalid-input: input.s would be ignored/);
+    const secret = `input=${written("stale.json", '{"s":5}')}`;
+    await expect(
+      troika("submit", name, '{"p":2}', "--file", `witness=${witness}`, "--file", secret),
+    ).rejects.toThrow(/invalid-input: files.input would be ignored/);
     await expect(troika("submit", name, '{"p":2,"s":3}')).rejects.toThrow("add --file witness=");
     const input = { p: 2, s: 3 };
     await expect(client.tasks.submit(name, { input })).rejects.toThrow("files.witness is missing");
@@ -415,7 +425,8 @@ test("a witness-only circuit rejects a sealed task without a witness", async () 
   const body = await seal("only-sealed", { input: { p: 2, s: 3 } }, { recipient, public: ["p"] });
   await expect(client.tasks.submit("only-sealed", body)).rejects.toThrow("files.witness is missing");
   const files = { witness: await client.files.upload(written("sealed.wtns", "ciphertext")) };
-  await client.tasks.cancel((await client.tasks.submit("only-sealed", { ...body, files })).task_id);
+  const byHand = { ...structuredClone(body), files };
+  await client.tasks.cancel((await client.tasks.submit("only-sealed", byHand)).task_id);
 });
 
 test("circuits add --try shows each signal's value, so that a wrong order can be caught before registering", async () => {

@@ -2,10 +2,11 @@
  * Expands placeholders such as `{input}` in commands, and checks that a circuit or task provides the files
  * that they refer to.
  */
-import { factsOf, hasResultFile } from "../../src/proofs/systems/catalog.ts";
+import { hasResultFile } from "../../src/proofs/systems/catalog.ts";
 import type { ProofJob } from "../contract/proof-job.ts";
 import { ProverError } from "../failures/prover-error.ts";
 import type { RegisteredCircuit } from "../prover/downloads/registered-circuit.ts";
+import { requireAllRead } from "../prover/unread-parts.ts";
 import type { Command } from "./provers-file.ts";
 
 const PLACEHOLDER = /\{((?:file:)?[a-z][a-z0-9_-]*)\}/g;
@@ -75,10 +76,10 @@ export function assertWitnessFiles(
 export function checkTaskFiles(
   command: Command,
   circuit: RegisteredCircuit,
-  { files = {} }: ProofJob,
+  job: ProofJob,
   seen: Set<string>,
 ): void {
-  const { system } = circuit;
+  const { files = {} } = job;
   const names = placeholdersOf(command, circuit);
   const needed = names.flatMap((name) =>
     name.startsWith(TASK_FILE_PREFIX) ? name.slice(TASK_FILE_PREFIX.length) : [],
@@ -96,16 +97,16 @@ export function checkTaskFiles(
       "No task on this worker has had that file yet, so also check its spelling in the provers file.";
     throw new ProverError("files-missing", `${message}. ${advice}`, { fault: "task" });
   }
-  if (names.includes("files")) return;
-  const used = [...needed];
-  // The pool merges a file of signals into the input.
-  if (factsOf(system)?.input === "signals") used.push("input");
-  // It calculates {witness} from those signals, even for an external circuit, or copies the task's own witness.
-  if (names.includes("witness")) used.push("input", "witness");
-  const unused = Object.keys(files).find((name) => !used.includes(name));
-  if (unused !== undefined)
-    throw new ProverError(
-      "files-missing",
-      `the command doesn't use the task's file or parent ${unused}. To accept it, add {file:${unused}} or {files} to the command in the provers file`,
-    );
+  const reader = {
+    files: names.includes("files") ? ("all" as const) : needed,
+    input: names.includes("input"),
+    witness: names.includes("witness"),
+    // The provers file may be at fault, so this doesn't count against the task.
+    refusal: (file: string) =>
+      new ProverError(
+        "files-missing",
+        `the command doesn't use the task's file or parent ${file}. To accept it, add {file:${file}} or {files} to the command in the provers file`,
+      ),
+  };
+  requireAllRead(reader, circuit, job);
 }

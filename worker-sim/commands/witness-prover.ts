@@ -10,8 +10,9 @@ import type { Proved, ProveOptions } from "../contract/prover.ts";
 import { ProverError } from "../failures/prover-error.ts";
 import type { WorkerProblem } from "../machine/problems.ts";
 import { filesOf, type RegisteredCircuit, threadJobOf } from "../prover/downloads/registered-circuit.ts";
-import { assertReadableFiles, fetchTaskFiles } from "../prover/downloads/task-files.ts";
+import { fetchTaskFiles } from "../prover/downloads/task-files.ts";
 import type { ThreadProver } from "../prover/thread-prover.ts";
+import { BUILT_IN_READER, requireAllRead } from "../prover/unread-parts.ts";
 import { FULL_TRUST } from "./calculator-trust.ts";
 import { measurementsOf, type StepOutcome } from "./command-failure.ts";
 import type { CommandProver, CommandProverOptions } from "./command-prover.ts";
@@ -50,7 +51,7 @@ export function createWitnessProver(options: WitnessProverOptions): WitnessProve
     job: ProofJob,
     { signal, turn, beforeSnarkjs }: ProveOptions & { readonly signal: AbortSignal },
   ): Promise<Proved> {
-    assertReadableFiles(job);
+    requireAllRead(BUILT_IN_READER, circuit, job);
     const hashes = new Map<string, string>();
     const taskFiles = await fetchTaskFiles(cache, job, directory, signal, turn, hashes);
     const files = await filesOf(circuit, cache);

@@ -11,7 +11,8 @@ import { ProverError } from "../failures/prover-error.ts";
 import { type ConfirmsWrongWitness, diagnosingProver } from "./dispatch/diagnosis.ts";
 import { type BuiltInOptions, startThreads, type Threads } from "./dispatch/threads.ts";
 import { filesOf, type RegisteredCircuit, threadJobOf } from "./downloads/registered-circuit.ts";
-import { assertReadableFiles, fetchTaskFiles } from "./downloads/task-files.ts";
+import { BUILT_IN_READER, requireAllRead } from "./unread-parts.ts";
+import { fetchTaskFiles } from "./downloads/task-files.ts";
 import { createNoirProver, noirJobOf, requireNoir } from "./noir/prover.ts";
 import { proveNatively, type Rapidsnark } from "./rapidsnark.ts";
 import type { RecompiledWitness, TaskFiles, ThreadJob } from "./thread-job.ts";
@@ -137,8 +138,9 @@ export function createProver({
       }
       signal?.throwIfAborted();
       if (circuit === noop.name) return proveNothing(job);
+      const own = registered.get(circuit);
       if (job.files !== undefined && files === undefined) {
-        assertReadableFiles(job);
+        if (own !== undefined) requireAllRead(BUILT_IN_READER, own, job);
         if (cache === undefined) throw new ProverError("files-missing", "this prover cannot download files");
         const abortSignal = AbortSignal.any([signal ?? shutdown.signal, shutdown.signal]);
         return cache.attempt(async (directory) => {
@@ -148,7 +150,6 @@ export function createProver({
           return prover.prove(job, { signal: abortSignal, files: fetched, beforeSnarkjs, hashes });
         });
       }
-      const own = registered.get(circuit);
       if (own?.system === "noir" && cache !== undefined) {
         const order = noirJobOf(own, job, await filesOf(own, cache), files);
         return withProgram(

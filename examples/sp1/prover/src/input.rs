@@ -9,6 +9,11 @@ use sp1_sdk::{SP1Proof, SP1VerifyingKey};
 use troika::job::{Failure, Job};
 
 pub fn plain(job: &Job) -> Result<SP1Stdin, Failure> {
+    if let Some(path) = parents_in(job.files())?.first() {
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        // Don't fail the task permanently, because this machine's command may only lack the flag.
+        return Err(format!("the file {name} would be ignored: without --aggregate, only data or stdin is read").into());
+    }
     own_files(job)?.ok_or_else(|| Failure::no_proof("the task must have either the file data or the file stdin"))
 }
 
