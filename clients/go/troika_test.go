@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/big"
+	"net/http/httptest"
 	"os"
 	"reflect"
 	"strings"
@@ -170,4 +171,46 @@ func TestAMismatchedInputIsNotQuoted(t *testing.T) {
 			t.Errorf("%s failed with %v, want %s", text, err, want)
 		}
 	}
+}
+
+func TestWhatWouldBeLostIsRefused(t *testing.T) {
+	type optional struct {
+		Total int `json:"total,omitempty"`
+	}
+	path := t.TempDir() + "/data"
+	if err := os.WriteFile(path, []byte("a"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, row := range []struct {
+		request Request
+		want    string
+	}{
+		{Request{Expect: optional{}}, "Expect is empty"},
+		{Request{Expect: Expect{}}, "Expect is empty"},
+		{Request{Expect: (*Expect)(nil)}, "Expect is empty"},
+		{Request{Expect: map[string]string{}}, "Expect is empty"},
+		{Request{Name: "😀"[:3]}, "valid UTF-8"},
+		{Request{Tags: []string{"a", "😀"[:3]}}, "valid UTF-8"},
+		{Request{Files: map[string]File{"data": {Path: path, SHA256: strings.Repeat("0", 64)}}}, "SHA256 that you set"},
+	} {
+		client, err := New(Config{URLs: []string{closedAddress(t)}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		client.RetryFor = 0
+		if _, err := client.Submit(t.Context(), "c", row.request); !strings.Contains(fmt.Sprint(err), row.want) {
+			t.Errorf("got %v, want %s", err, row.want)
+		}
+	}
+	if got := inputOf(t, Request{Expect: Expect{Prefix: "0x01"}}); got != `{}{"prefix":"0x01"}` {
+		t.Errorf("got %s", got)
+	}
+}
+
+// closedAddress returns the address of a server that has stopped.
+func closedAddress(t *testing.T) string {
+	t.Helper()
+	server := httptest.NewServer(nil)
+	server.Close()
+	return server.URL
 }

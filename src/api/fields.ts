@@ -88,7 +88,13 @@ export const idempotencyKey = z
 
 /** An RFC 3339 timestamp in a request, parsed into Unix milliseconds. */
 export const instant = z.iso
-  .datetime({ offset: true, error: 'must be an RFC 3339 time, like "2027-01-31T12:00:00Z"' })
+  .datetime({
+    offset: true,
+    error: ({ input }) =>
+      /:\d\d(?:\.\d+)? \d\d:\d\d$/.test(typeof input === "string" ? input : "")
+        ? "has a space before its offset; in a URL, write + as %2B"
+        : 'must be an RFC 3339 time, like "2027-01-31T12:00:00Z"',
+  })
   .transform((text) => Date.parse(text));
 
 /** The OpenAPI type for a field that is validated by its handler instead of a schema, such as a proof. */

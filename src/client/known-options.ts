@@ -12,7 +12,7 @@ export const ANY = 1;
 export const DEFINED = 2;
 
 /**
- * Throws unless `options` is undefined, or an object that contains only known names.
+ * Throws unless `options` is omitted, or an object in which only known names have a value.
  *
  * @param owner The function's name.
  * @param remedy Ends the message about an unknown name.
@@ -24,15 +24,19 @@ export function checkOptions(
   remedy = "",
 ): void {
   // A controller can stand in for `{ signal }`, as it can for `fetch`.
-  if (options === undefined || (tagOf(options) === "AbortController" && "signal" in known)) return;
+  if (
+    options === undefined ||
+    options === null ||
+    (tagOf(options) === "AbortController" && "signal" in known)
+  )
+    return;
   const names = Object.keys(known).join(", ");
   if (tagOf(options) !== "Object") throw notSent(`the options of ${owner} must be an object with ${names}`);
   for (const name in options) {
-    if (!Object.hasOwn(known, name))
-      throw notSent(`${owner} has no option ${JSON.stringify(name)}; use one of ${names}${remedy}`);
-    if (known[name] !== DEFINED) continue;
     const value: unknown = Object(options)[name];
-    if (value === undefined || value === null)
+    if (!Object.hasOwn(known, name) && value !== undefined)
+      throw notSent(`${owner} has no option ${JSON.stringify(name)}; use one of ${names}${remedy}`);
+    if (known[name] === DEFINED && (value === undefined || value === null))
       throw notSent(`${name} is ${value}; pass a value, or omit it if ${owner} shouldn't filter by it`);
   }
 }

@@ -164,6 +164,7 @@ function checked(method: Method, name: string, [position = 0, known, yields]: An
         checkOptions(name, given[position], known, hasBody ? ", or move it to the preceding argument" : "");
         retryPeriodMs(Object(given[position]).retry_for_ms);
         refuseSurplus(name, given.slice(position + 1));
+        if (given[position] === null) given[position] = undefined;
       }
       // A generator would otherwise read its options or its list of IDs only once it is iterated.
       return method(...given.map(shallowCopy));

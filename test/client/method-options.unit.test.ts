@@ -48,7 +48,7 @@ describe("an unknown option", () => {
     const position = messages.findIndex((message) => message.includes(`${name} has no option "colour"`));
     expect(position, messages.join("\n")).toBeGreaterThanOrEqual(0);
     const before = ["a", "b"].slice(0, position);
-    await expectRefusal(() => method(...before, { colour: undefined }), /"colour".*retry_for_ms/);
+    await expectRefusal(() => method(...before, { colour: null }), /"colour".*retry_for_ms/);
     await expectRefusal(() => method(...before, 5_000), "must be an object");
     await expectRefusal(() => method(...before, new Map([["tag", "ann"]])), "must be an object");
     await expectRefusal(() => method(...before, {}, {}), "too many arguments");
@@ -173,6 +173,24 @@ test.for([[["a", "b"]], [{ id: "a" }], [null]])(
     await expectRefusal(() => tasks.list({ circuit: circuit as never }), "circuit must be one value");
   },
 );
+
+test("a null cursor, null options and an unknown option without a value all say nothing", async () => {
+  for (const options of [{ cursor: null }, null, { colour: undefined }] as never[]) {
+    fetch.mockClear();
+    await tasks.list(options);
+    await client.files.list(options);
+    await tasks.listAll(options).next();
+    expect(
+      fetch.mock.calls.map((call: readonly unknown[]) => new URL(String(call[0])).search).join(),
+    ).not.toMatch(/cursor|colour/);
+    expect(fetch).toHaveBeenCalledTimes(3);
+  }
+});
+
+test("NaN as a position of operations is named", async () => {
+  await expectRefusal(() => client.operations.committed({ after: Number.NaN }), "after is NaN");
+  await expectRefusal(() => client.operations.list({ after: Number.NaN }), "after is NaN");
+});
 
 test("createClient takes its options as one object", () => {
   const create = main.createClient as Method;

@@ -48,7 +48,10 @@ type Action =
   /** Returns the task IDs from all pages. */
   | {
       do: "list";
-      filter: Pick<TaskFilter, "status" | "circuit" | "worker_id" | "tag" | "name" | "file" | "limit">;
+      filter: Pick<
+        TaskFilter,
+        "status" | "circuit" | "worker_id" | "tag" | "name" | "file" | "created_before" | "limit"
+      >;
     }
   | { do: "cancel" | "retry" | "delete"; id: string }
   /** The next three operations use in-memory files, encoded as hex. `read` returns a task's result. */

@@ -1,5 +1,6 @@
 /** Checks that every client gives helpful error messages for common mistakes. */
 import { describe, expect, test } from "vitest";
+import { sp1Fixture } from "../proofs/registered/fixtures.ts";
 import { eventually } from "../support/eventually.ts";
 import type { Request } from "./driver.ts";
 import { ALL, hasToolchains, OTHERS } from "./programs.ts";
@@ -72,6 +73,34 @@ describe.skipIf(!hasToolchains)("the clients' messages", () => {
     for (const request of [last, later(last)]) await submit(request);
     await eventually("the last warning is logged", async () => stderr().includes(last.deadline.slice(0, 10)));
     expect(stderr().match(/keeps its deadline/g)).toHaveLength(2);
+  });
+
+  each(ALL, "a condition in the wrong place is refused, not sent as data", async ({ ask }) => {
+    const request = { input: JSON.stringify({ input: { block: 1 }, expect: { prefix: "0x01" } }) };
+    const { error } = await ask({ do: "submit", circuit: "idle", request });
+    expect(error?.message).toContain("input.expect would be passed to the prover");
+  });
+
+  each(ALL, "an empty prefix is refused", async ({ ask }) => {
+    await cluster.client.circuits.put("program", {
+      system: "sp1",
+      program_vkey: sp1Fixture("6.1").program_vkey,
+    });
+    const { error } = await ask({ do: "submit", circuit: "program", request: { expect: { prefix: "0x" } } });
+    expect(error?.message).toContain("expect.prefix is empty");
+  });
+
+  // A string in Rust can't hold half of a character, and troika_test.go covers Go's form of one.
+  const withSurrogates = ALL.filter((language) => language !== "rust" && language !== "go");
+  each(withSurrogates, "half an emoji in a tag is refused", async ({ ask }) => {
+    const { error } = await ask({ do: "submit", circuit: "idle", request: { tags: ["😀".slice(0, 1)] } });
+    expect(error?.message).toContain("half of a character");
+  });
+
+  const withZeroTimes = ALL.filter((language) => language === "go");
+  each(withZeroTimes, "a zero time in a filter is refused", async ({ ask }) => {
+    const filter = { circuit: "idle", created_before: "0001-01-01T00:00:00Z" };
+    expect((await ask({ do: "list", filter })).error?.message).toContain("created_before");
   });
 
   // Only Python has its own timeout error. JavaScript's wait returns the unfinished task, and Go and Rust

@@ -7,7 +7,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { type Client, createClient, ExactNumber } from "../../src/client/index.ts";
 import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
 import { type ProofRequest, runPool } from "../../worker-sim/pool/library.ts";
@@ -204,6 +204,60 @@ describe("null", () => {
       expect((await cluster.post("/api/v1/tasks/bulk", request)).status).toBe(400);
     },
   );
+});
+
+describe("a mistake that would go unnoticed", () => {
+  const refusal = async (circuit: string, task: object) => (await submit(circuit, task)).body.detail;
+
+  test("an empty prefix is refused, but an empty output can be expected", async () => {
+    expect(await refusal("program", { input: {}, expect: { prefix: "0x" } })).toContain(
+      "expect.prefix is empty",
+    );
+    expect((await submit("program", { input: {}, expect: { equals: "0x" } })).status).toBe(202);
+  });
+
+  test.each(["program", "raw"])("%s refuses a request in the place of its input", async (circuit) => {
+    const condition = { prefix: "0x01" };
+    for (const input of [{ input: { block: 1 }, expect: condition }, { expect: condition }])
+      expect(await refusal(circuit, { input })).toContain("input.expect would be passed to the prover");
+    for (const input of [
+      { input: { block: 1 } },
+      { input: {}, expect: { total: 3 } },
+      { n: 1, expect: condition },
+    ])
+      expect((await submit(circuit, { input })).status).toBe(202);
+  });
+
+  test("half an emoji is refused in a name or tag, but a bulk filter can still find an old one", async () => {
+    const half = "ann 😀".slice(0, -1);
+    expect(await refusal("raw", { input: {}, name: half })).toContain("name contains half of a character");
+    expect(await refusal("raw", { input: {}, tags: [half] })).toContain(
+      "tags[0] contains half of a character",
+    );
+    const request = { action: "cancel", dry_run: true, filter: { name: half, tag: half } };
+    expect((await cluster.post("/api/v1/tasks/bulk", request)).status).toBe(200);
+  });
+
+  test("an empty status and an unescaped + are named as the cause", async () => {
+    for (const status of ["", []]) {
+      const { body } = await cluster.post("/api/v1/tasks/bulk", { action: "cancel", filter: { status } });
+      expect(body.detail).toMatch(/^filter.status must (be one of blocked|have at least 1)/);
+    }
+    const { body } = await cluster.json("/api/v1/tasks?created_after=2027-01-31T12:00:00+01:00");
+    expect(body).toHaveProperty("detail", expect.stringContaining("write + as %2B"));
+  });
+
+  test("an upload with another file's hash doesn't return that file", async () => {
+    const { files } = client();
+    const [first, second] = [Buffer.from("witness 1"), Buffer.from("witness 2")];
+    const { sha256, file_id } = await files.upload(first);
+    await expect(files.upload(second, { sha256 })).rejects.toMatchObject({ code: "hash-mismatch" });
+
+    const blob = new Blob([first]);
+    const reads = vi.spyOn(blob, "slice");
+    for (const _ of [1, 2]) expect(await files.upload(blob, { sha256 })).toMatchObject({ file_id });
+    expect(reads).toHaveBeenCalledTimes(1);
+  });
 });
 
 describe("clients that use one struct for all requests", () => {

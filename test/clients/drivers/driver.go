@@ -45,9 +45,9 @@ func (given request) native() troika.Request {
 
 type filter struct {
 	Status, Circuit, Tag, Name, File *string
-	WorkerID                         *string   `json:"worker_id"`
-	CreatedBefore                    time.Time `json:"created_before"`
-	CreatedAfter                     time.Time `json:"created_after"`
+	WorkerID                         *string    `json:"worker_id"`
+	CreatedBefore                    *time.Time `json:"created_before"`
+	CreatedAfter                     *time.Time `json:"created_after"`
 	Limit                            int
 }
 

@@ -7,6 +7,7 @@ import { Malformed } from "../../verification/malformed.ts";
 import { inOneStep } from "../../verification/steps.ts";
 import { commonFields, inputObject } from "../fields.ts";
 import type { ProofSystem } from "../system.ts";
+import { refuseWrappedRequest } from "../zkvm/public-values.ts";
 
 const definition = z.strictObject({ system: z.literal("external"), ...commonFields });
 /** A reference to the result file. The state machine checks that the prover uploaded it. */
@@ -24,7 +25,8 @@ export const external: ProofSystem<typeof definition> = {
   identity: ({ system }) => ({ key: { system } }),
   signalCount: () => 0,
   capability: () => "files",
-  statement(_, { expect }) {
+  statement(_, { input, expect }) {
+    refuseWrappedRequest(input);
     if (expect !== undefined)
       throw new InvalidField(
         "expect",

@@ -17,7 +17,7 @@ import type {
   RegisteredStatement,
   TaskRequest,
 } from "../system.ts";
-import { conditionOf, expectedPublicValues } from "./public-values.ts";
+import { conditionOf, expectedPublicValues, refuseWrappedRequest } from "./public-values.ts";
 import type { WrapVersion } from "./wrap.ts";
 
 /** A 32-byte program or image ID, written as "0x" followed by 64 hex digits. */
@@ -134,7 +134,10 @@ function programStatement({ input, expect }: TaskRequest): RegisteredStatement {
       `refers to a file, so it must have exactly these fields: url (https), sha256 (64 lowercase hexadecimal digits) and bytes (at most ${INPUT_BYTES_MAX})`,
     );
   }
-  if (expect === undefined) return { public_inputs: [] };
+  if (expect === undefined) {
+    refuseWrappedRequest(input);
+    return { public_inputs: [] };
+  }
   const { data, error } = expectedPublicValues.safeParse(expect);
   if (data === undefined) {
     const [issue] = error.issues;
