@@ -224,18 +224,13 @@ describe("proving with rapidsnark", () => {
     expect([existsSync(`${rapidsnark.program}.ran`), readdirSync(scratch)]).toEqual([true, []]);
   });
 
-  test("rapidsnark is used only for Groth16 on BN254, and its failures are reported", async () => {
+  test("rapidsnark's failures are reported", async () => {
     const failing = program("echo no memory >&2; exit 3");
     await expect(proveNatively(failing, threads.run, job, signal)).rejects.toMatchObject({
       code: "exit-3",
       retryable: true,
       message: "RAPIDSNARK failed. no memory",
     });
-    for (const scheme of SCHEMES.slice(1)) {
-      expect(
-        await proveNatively(failing, threads.run, { ...job, files: circuitFiles("mul", scheme) }, signal),
-      ).toBeUndefined();
-    }
   });
 
   // The following tests are modeled on main_prover.cpp and prover.cpp in iden3/rapidsnark 0.0.1 to 0.0.8.
@@ -249,7 +244,7 @@ describe("proving with rapidsnark", () => {
       const signals = JSON.stringify(made.public_inputs).padEnd(82 * made.public_inputs.length + 4, padding);
       const copying = program(`cp "${written(proof)}" "$3"; cp "${written(signals)}" "$4"`);
       const result = await proveNatively(copying, threads.run, job, signal);
-      expect([verify(result?.proof), result?.public_inputs]).toEqual([{ valid: true }, made.public_inputs]);
+      expect([verify(result.proof), result.public_inputs]).toEqual([{ valid: true }, made.public_inputs]);
     }
   });
 
@@ -276,11 +271,6 @@ describe("proving with rapidsnark", () => {
       expect(lists?.[1].split(/\s/).at(-1)).not.toBe(lists?.[0]);
     },
   );
-
-  test("rapidsnark isn't used for circuits without public signals, which version 0.0.8 can't prove", async () => {
-    const nopub = { ...job, files: circuitFiles("nopub"), input: CIRCUITS.nopub.input, expected: [] };
-    expect(await proveNatively(program("exit 1"), threads.run, nopub, signal)).toBeUndefined();
-  });
 
   test.each([
     ["too little memory", "echo Error: std::bad_alloc >&2; exit 1", "exit-1", "machine"],

@@ -26,7 +26,7 @@ export interface PoolConfiguration extends MachineLimits {
    * built-in prover and snarkjs use as many as the pool has memory for.
    */
   readonly proof_cores?: number | undefined;
-  /** The absolute path of rapidsnark, which replaces the built-in prover for Groth16 on BN254. */
+  /** The absolute path of rapidsnark, which proves Groth16 on BN254, and replaces snarkjs for other keys. */
   readonly rapidsnark?: string;
   /** Turns off the built-in prover's use of AVX2, or replaces that prover with snarkjs. */
   readonly groth16_prover?: "built-in-no-avx2" | "snarkjs";

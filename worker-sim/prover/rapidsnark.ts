@@ -1,5 +1,5 @@
 /**
- * Generates Groth16 proofs on BN254 with rapidsnark's `prover`, or any program that takes the same four
+ * Generates proofs with rapidsnark's `prover`, or any program that takes the same four
  * arguments. A proving thread calculates the witness.
  */
 
@@ -10,7 +10,7 @@ import type { CoreSets } from "../machine/core-sets.ts";
 import { execute } from "../subprocess/native-program.ts";
 import { type Result, readResult } from "../subprocess/read-result.ts";
 import type { Threads } from "./dispatch/threads.ts";
-import { isOnBn254, readProvingKey } from "./files/binary-files.ts";
+import { type ProvingKey, readProvingKey } from "./files/binary-files.ts";
 import { zkeyOf } from "./files/built-in-files.ts";
 import type { ThreadJob } from "./thread-job.ts";
 
@@ -24,27 +24,22 @@ export interface Rapidsnark {
   readonly core_sets?: CoreSets | undefined;
 }
 
-export async function suitsRapidsnark(zkey: string): Promise<boolean> {
-  // Ignore an unreadable key here, because the proving thread will report it.
-  const header = await readProvingKey(zkey).catch(() => undefined);
+/** Whether a pool with rapidsnark uses nothing else for this key. Every build can prove these keys. */
+export function alwaysUsesRapidsnark({ verifying_key: { protocol, curve, nPublic } }: ProvingKey): boolean {
   // For a circuit without public signals, rapidsnark 0.0.8 fails after proving, because its buffer is one
   // byte too short for the `null` that it writes.
-  return header !== undefined && isOnBn254(header) && header.verifying_key.nPublic > 0;
+  return protocol === "groth16" && curve === "bn128" && nPublic > 0;
 }
 
-/**
- * Proves a job with rapidsnark, and verifies the result. Returns undefined if rapidsnark doesn't support the
- * circuit. Rejects with a `ProverError` or an `AbortError`.
- */
+/** Proves a job with rapidsnark, and verifies the result. Rejects with a `ProverError` or an `AbortError`. */
 export async function proveNatively(
   rapidsnark: Rapidsnark,
   run: Threads["run"],
   job: ThreadJob,
   signal: AbortSignal,
-): Promise<(Result & { readonly duration_ms: number }) | undefined> {
+): Promise<Result & { readonly duration_ms: number }> {
   const beganMs = performance.now();
   const zkey = zkeyOf(job);
-  if (!(await suitsRapidsnark(zkey))) return undefined;
   const scratch = resolve(rapidsnark.scratch);
   await mkdir(scratch, { recursive: true, mode: 0o700 });
   const directory = await mkdtemp(join(scratch, "proof-"));
@@ -58,7 +53,8 @@ export async function proveNatively(
       return execute({ title: "RAPIDSNARK", program, env: rapidsnark.env }, args, signal);
     };
     await (rapidsnark.core_sets?.within(start) ?? start([]));
-    const result = await readResult("groth16", paths, "").catch((cause: Error) => {
+    const { protocol } = (await readProvingKey(zkey)).verifying_key;
+    const result = await readResult(protocol, paths, "").catch((cause: Error) => {
       // rapidsnark ignores write errors, so it reports success even if the disk is full.
       const message = `RAPIDSNARK wrote no proof; the disk may be full. ${cause.message}`;
       throw new ProverError("no-proof", message, { cause, fault: "machine" });

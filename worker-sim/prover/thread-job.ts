@@ -70,7 +70,7 @@ export interface ThreadJob
    * key alone shows that. A key in another format accepts every witness.
    */
   readonly must_satisfy_key?: true;
-  /** If set, the thread only verifies this Groth16 or PLONK proof, which another program has made. */
+  /** If set, the thread only verifies this proof, which another program has made. */
   readonly to_verify?: ThreadProof;
   /** If set, the thread only loads the key for the built-in prover. */
   readonly load_key?: true;

@@ -14,6 +14,7 @@ import { filesOf, type RegisteredCircuit, threadJobOf } from "./downloads/regist
 import { BUILT_IN_READER, requireAllRead } from "./unread-parts.ts";
 import { fetchTaskFiles } from "./downloads/task-files.ts";
 import { createNoirProver, noirJobOf, requireNoir } from "./noir/prover.ts";
+import { type ChoiceOptions, createProverChoice } from "./prover-choice.ts";
 import { proveNatively, type Rapidsnark } from "./rapidsnark.ts";
 import type { RecompiledWitness, TaskFiles, ThreadJob } from "./thread-job.ts";
 
@@ -36,7 +37,7 @@ export interface ThreadProver extends OpenProver, Pick<Threads, "triesBuiltIn"> 
   verify(job: ThreadJob, signal: AbortSignal): Promise<void>;
 }
 
-export interface ProverOptions {
+export interface ProverOptions extends ChoiceOptions {
   /** The number of concurrent proofs. There is no benefit in running more than one per core. */
   readonly threads: number;
   /** How many cores one proof may use if they are idle. Defaults to all cores. */
@@ -76,6 +77,7 @@ export function createProver({
   built_in,
   confirmsWrongWitness,
   logFile,
+  ...choiceOptions
 }: ProverOptions): ThreadProver {
   const served = circuits.flatMap((name) => known.get(name) ?? []);
   if (served.length !== circuits.length) throw new Error(`no such circuit among ${circuits.join(", ")}`);
@@ -85,6 +87,7 @@ export function createProver({
   const run: Threads["run"] = (job, ...rest) =>
     runJob(logFile && job.wasm_sha256 ? { ...job, log_file: logFile, original_wasm: true } : job, ...rest);
   const proveOrBlame = confirmsWrongWitness && diagnosingProver({ run, forget }, confirmsWrongWitness);
+  const proveWithChoice = createProverChoice(triesBuiltIn, choiceOptions);
   const shutdown = new AbortController();
   setMaxListeners(0, shutdown.signal);
   const programs = new Set<Promise<unknown>>();
@@ -158,21 +161,23 @@ export function createProver({
         );
       }
       const order = await threadJob(job, files);
-      const proved =
+      async function inThread(): Promise<Proved> {
+        const response = await (proveOrBlame?.({
+          job,
+          order,
+          zkeySha256: own?.artifacts.zkey?.sha256,
+          witnessSha256: order.task_files && hashes?.get("witness"),
+          signal: signal ?? shutdown.signal,
+          beforeSnarkjs,
+        }) ?? run(order, signal, beforeSnarkjs));
+        if (response.type !== "proved") throw new Error(`a thread returned ${response.type}`);
+        const { proof, public_inputs, duration_ms } = response;
+        return { proof, public_inputs, duration_ms };
+      }
+      const natively =
         rapidsnark &&
-        (await withProgram((abortSignal) => proveNatively(rapidsnark, run, order, abortSignal), signal));
-      if (proved !== undefined) return proved;
-      const response = await (proveOrBlame?.({
-        job,
-        order,
-        zkeySha256: own?.artifacts.zkey?.sha256,
-        witnessSha256: order.task_files && hashes?.get("witness"),
-        signal: signal ?? shutdown.signal,
-        beforeSnarkjs,
-      }) ?? run(order, signal, beforeSnarkjs));
-      if (response.type !== "proved") throw new Error(`a thread returned ${response.type}`);
-      const { proof, public_inputs, duration_ms } = response;
-      return { proof, public_inputs, duration_ms };
+        (() => withProgram((abortSignal) => proveNatively(rapidsnark, run, order, abortSignal), signal));
+      return proveWithChoice(order, { inThread, natively });
     },
     async writeWitness(job, signal) {
       const result = await run(job, signal);

@@ -1,7 +1,7 @@
 // Proves a random mix of tasks on real threads under a tight memory limit. This file checks the reservations,
 // and bench/provers/memory.ts checks that they cover the process's actual usage.
 
-import { readFileSync } from "node:fs";
+import { readFileSync, statSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, onTestFinished, test } from "vitest";
 import { type Demand, installedMemory, Machine } from "../../../worker-sim/machine/admission-control.ts";
@@ -140,18 +140,21 @@ function oversizedKey(curve: CurveName = "bn128"): string {
   return zkey;
 }
 
-test("an oversized key triggers a warning that suggests rapidsnark, unless the pool already has it", async () => {
-  const zkey = oversizedKey();
-  expect((await estimateOf({ zkey }, BUILT_IN)).warning).toMatch(/more than 2\^\d+ constraints.*rapidsnark/);
-  expect((await estimateOf({ zkey }, { ...BUILT_IN, rapidsnark: true })).warning).toBeUndefined();
-});
+test.each(["bn128", "bls12381"] as const)(
+  "an oversized key on %s triggers a warning that suggests rapidsnark, unless the pool already has it",
+  async (curve) => {
+    const zkey = oversizedKey(curve);
+    expect((await estimateOf({ zkey }, BUILT_IN)).warning).toMatch(
+      /more than 2\^\d+ constraints.*rapidsnark/,
+    );
+    expect((await estimateOf({ zkey }, { ...BUILT_IN, rapidsnark: true })).warning).toBeUndefined();
+  },
+);
 
-test("an oversized key on BLS12-381 goes to snarkjs, with a warning that doesn't suggest rapidsnark", async () => {
+test("an oversized key on BLS12-381 reserves enough memory for snarkjs, in case rapidsnark is too old", async () => {
   const zkey = oversizedKey("bls12381");
-  const { demand, warning } = await estimateOf({ zkey }, { ...BUILT_IN, rapidsnark: true });
-  expect(demand.built_in).toBeUndefined();
-  expect(warning).toMatch(/more than 2\^23 constraints, which is too large for the built-in prover/);
-  expect(warning).not.toContain("rapidsnark");
+  const { demand } = await estimateOf({ zkey }, { ...BUILT_IN, rapidsnark: true });
+  expect(demand).toEqual({ bytes: 4 * statSync(zkey).size });
 });
 
 test.each([

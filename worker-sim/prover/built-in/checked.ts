@@ -6,6 +6,7 @@ import { bls12381 } from "../../../src/proofs/curves/bls12-381.ts";
 import { bn254 } from "../../../src/proofs/curves/bn254.ts";
 import { onMcl } from "../../../src/proofs/curves/mcl.ts";
 import { type KeyVerifier, keyVerifier } from "../../../src/proofs/systems/circom/protocol.ts";
+import { fflonk } from "../../../src/proofs/systems/fflonk/protocol.ts";
 import { parseKey } from "../../../src/proofs/systems/groth16/key.ts";
 import { groth16 } from "../../../src/proofs/systems/groth16/protocol.ts";
 import { plonk } from "../../../src/proofs/systems/plonk/protocol.ts";
@@ -34,14 +35,14 @@ const verifiers = new Map<string, KeyVerifier>();
  */
 function verifierOf(header: ProvingKey): KeyVerifier {
   const { verifying_key } = header;
-  const protocol = verifying_key.protocol === "plonk" ? plonk : groth16;
+  const protocol = { groth16, plonk, fflonk }[verifying_key.protocol];
   const curve = verifierCurve(verifying_key.curve);
   const text = JSON.stringify(verifying_key);
   const known = verifiers.get(text);
   if (known !== undefined) return known;
   try {
-    if (protocol === plonk) runToCompletion(plonk.checkKey(curve, verifying_key));
-    else runToCompletion(parseKey(curve, verifying_key));
+    if (protocol === groth16) runToCompletion(parseKey(curve, verifying_key));
+    else runToCompletion(protocol.checkKey(curve, verifying_key));
   } catch (error) {
     throw error instanceof Malformed ? new BadFile(`is damaged: ${error.message}`) : error;
   }
@@ -58,10 +59,7 @@ function isValid(
   return runToCompletion(verifierOf(header)(proof, public_inputs)).valid;
 }
 
-/**
- * Verifies a Groth16 or PLONK proof from another prover, such as snarkjs. Throws `ProverError` if it is
- * invalid.
- */
+/** Verifies a proof from another prover, such as snarkjs. Throws `ProverError` if it is invalid. */
 export function assertValid(
   circuit: string,
   header: ProvingKey,

@@ -47,13 +47,5 @@ export function fits(header: ProvingKey): boolean {
 export function sizeWarning(header: ProvingKey): string | undefined {
   const excess = excessOf(header);
   if (!isSupported(header) || excess === undefined) return undefined;
-  return `The key has ${excess}, which is too large for the built-in prover. Pools use snarkjs instead, which is several times slower and needs four times the key's size in memory. ${adviceFor(header)}`;
-}
-
-function adviceFor({ verifying_key: { protocol, curve } }: ProvingKey): string {
-  if (protocol === "plonk") return "A Groth16 key for the same circuit is much faster to prove.";
-  // rapidsnark supports only BN254.
-  return curve === "bn128"
-    ? "Install rapidsnark, and set RAPIDSNARK to its path on each pool."
-    : "To use another prover, add its command to each pool's provers file.";
+  return `The key has ${excess}, which is too large for the built-in prover. Pools use snarkjs instead, which is several times slower and needs four times the key's size in memory. Install rapidsnark 0.1.0 or later, and set RAPIDSNARK to its path on each pool.`;
 }
