@@ -1,4 +1,5 @@
 /** Messages that the CLI and the dashboard show for a worker that appears to be broken. */
+import { isInvalidInput } from "../state-machine/queries/prover-messages.ts";
 import { FAILING_THRESHOLD } from "../state-machine/records.ts";
 import { headline } from "./headline.ts";
 import type { WorkerView } from "./workers.ts";
@@ -11,7 +12,7 @@ type Failing = NonNullable<WorkerView["failing"]>;
  */
 function otherCause({ failures, final_errors = 0, error = "" }: Failing): string | undefined {
   if (/^(wasm-mismatch|mismatch-deferred):/.test(error)) return "a circuit's files";
-  const isInput = error.startsWith("invalid-input:") && failures - final_errors < FAILING_THRESHOLD;
+  const isInput = isInvalidInput(error) && failures - final_errors < FAILING_THRESHOLD;
   return isInput ? "a task's input" : undefined;
 }
 

@@ -3,7 +3,6 @@
 import { effect, useSignal } from "@preact/signals";
 import { useEffect } from "preact/hooks";
 import { addShortcuts } from "./keys.ts";
-import { warn } from "./live/actions.ts";
 import { failure, isDozing, overview, paused, staleSince } from "./live/overview.ts";
 import { isLoadingPermissions, permissions } from "./live/permission.ts";
 import { tokenRefused } from "./live/session.ts";
@@ -12,10 +11,10 @@ import { moment } from "./model/format.ts";
 import { Confirmation } from "./parts/dialog.tsx";
 import { Icon, type IconName } from "./parts/icon.tsx";
 import { Notices } from "./parts/notices.tsx";
+import { Search } from "./parts/search.tsx";
 import { Shortcuts } from "./parts/shortcuts.tsx";
 import { Account, SignIn } from "./parts/sign-in.tsx";
 import { href, navigate, route, type ViewName } from "./routes.ts";
-import { resolveSearch } from "./search.ts";
 import { switchTheme, theme } from "./theme.ts";
 import { View } from "./view.tsx";
 
@@ -54,49 +53,6 @@ function Navigation() {
         </a>
       ))}
     </nav>
-  );
-}
-
-function Search() {
-  const text = useSignal("");
-  const running = useSignal<object | undefined>(undefined);
-  const submit = (event: SubmitEvent): void => {
-    event.preventDefault();
-    if (text.value.trim() === "") return;
-    // Searching a long history takes a while, so discard the result if the user has navigated away or started
-    // another search in the meantime.
-    const search = { from: location.hash, text: text.value };
-    running.value = search;
-    void resolveSearch(text.value).then((found) => {
-      if (running.peek() !== search) return;
-      running.value = undefined;
-      if ("error" in found) {
-        warn(found.error);
-        // Give the text back, so that it can be corrected.
-        text.value ||= search.text;
-      } else if (location.hash === search.from) navigate(found.address);
-    });
-    text.value = "";
-  };
-  return (
-    <search class="search">
-      <form onSubmit={submit}>
-        <Icon name="search" />
-        <input
-          id="search"
-          type="search"
-          aria-label="Find tasks, tags, workers and circuits"
-          placeholder={running.value ? "Searching…" : "Task, tag, file, worker, circuit"}
-          value={text}
-          onInput={({ currentTarget }) => {
-            text.value = currentTarget.value;
-          }}
-          onKeyDown={({ key }) => {
-            if (key === "Escape") document.getElementById("main")?.focus({ preventScroll: true });
-          }}
-        />
-      </form>
-    </search>
   );
 }
 

@@ -85,6 +85,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard", () => {
     );
     expect(await page.locator('main a[href^="#/submit"]').count()).toBe(0);
     await button("Retry").click();
+    await button("Retry the task").click();
     await see("The task is back in the queue");
     await expect.poll(focused).toBe("main");
     await complete("secret");
@@ -113,6 +114,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard", () => {
     await page.goto("/dashboard#/submit/traces");
     const file = { name: "1 Trace.bin", mimeType: "application/octet-stream", buffer: Buffer.from("steps") };
     await page.getByLabel("Attach files").setInputFiles(file);
+    await page.getByLabel("Name of 1 Trace.bin").fill("1-trace");
     await button("Prove").click();
     await see("The name of 1 Trace.bin must");
     await page.getByLabel("Name of 1 Trace.bin").fill("trace");

@@ -11,6 +11,7 @@ test.each([
   ["tag: night", { tag: "night" }],
   ["tag:night Order 1007", { tag: "night", name: "Order 1007" }],
   [`${ID} worker:gpu-1`, { worker_id: "gpu-1", id: ID }],
+  ['name:"a tag:b" circuit:range', { circuit: "range", name: "a tag:b" }],
   ["circuit:range name: a tag:b", { circuit: "range", name: "a tag:b" }],
 ])("the search %s uses every term", (text, filter) => {
   expect(parseSearch(text)).toEqual({ filter });

@@ -148,7 +148,7 @@ it("the dashboard changes tasks in chunks, but only if their count matches what 
   const stopping = new AbortController();
   const change = (total: number, onChanged = () => {}, signal = new AbortController().signal) =>
     changeExactly(bulk, CANCEL, total, { signal, onChanged });
-  expect(await countMatches(bulk, CANCEL)).toBe(20);
+  expect(await countMatches(bulk, CANCEL)).toEqual({ matched: 20, changeable: 20 });
   expect([await change(19), left.size]).toEqual([{ changed: 0, differs: true }, 20]);
   const stopped = await change(20, () => stopping.abort(), stopping.signal);
   expect([stopped, left.size]).toEqual([{ changed: 1, differs: false }, 19]);

@@ -2,9 +2,10 @@
  * Checks that the dashboard's data and actions depend on the token's role, and that the token is sent only in
  * the Authorization header.
  */
+import { hash } from "node:crypto";
 import { createHash } from "node:crypto";
 import type { Request } from "playwright-core";
-import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { createClient } from "../../src/client/index.ts";
 import { browserMissing, type Visit, visit } from "../browser/browser.ts";
 import { enabledActions } from "../browser/enabled-actions.ts";
@@ -171,6 +172,39 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a cluster with
     await page.getByRole("link", { name: "Cluster", exact: true }).click();
     await page.getByRole("row", { name: "coordinator-2" }).first().waitFor();
     expect(await page.getByRole("button", { name: "Stop the leader" }).count()).toBe(0);
+  });
+
+  async function openWithStored(name: string, address: string) {
+    const admin = createClient({ url: stage.cluster.url, token: TOKENS.operator });
+    const secret = name.repeat(16);
+    await admin.tokens.put(name, { sha256: hash("sha256", secret), role: "operator" });
+    seen = await visit(stage.browser, stage.cluster.url);
+    await seen.page.goto(`/dashboard${address}`);
+    await enter(secret);
+    return { admin, page: seen.page };
+  }
+
+  test("a revoked token closes the open dialog, and isn't taken for a typo", async () => {
+    const { admin, page } = await openWithStored("gone", "#/tasks?status=pending");
+    await page.locator("tbody input").first().check();
+    await page.getByRole("button", { name: "Cancel", exact: true }).click();
+    await page.getByRole("dialog").waitFor();
+    await admin.tokens.revoke("gone");
+    await page.getByRole("heading", { name: "This cluster needs a token" }).waitFor();
+    expect.soft(await page.getByRole("dialog").count()).toBe(0);
+    expect(await page.locator(".sign-in").textContent()).toContain("It may have been revoked");
+  });
+
+  test("a stored token can't slow down a replica that the quorum needs", async () => {
+    const { admin, page } = await openWithStored("slow", "#/cluster");
+    const [stopped = "", needed = ""] = (await admin.overview()).replicas.flatMap((one) =>
+      "role" in one && one.role === "follower" ? one.node_id : [],
+    );
+    await admin.fault(stopped, "stop");
+    onTestFinished(async () => void (await admin.fault(stopped, "start")));
+    await page.getByRole("button", { name: `Actions for ${needed}` }).click();
+    await page.getByRole("button", { name: "Cut off", disabled: true }).waitFor();
+    expect(await page.getByRole("button", { name: "Slow down" }).isDisabled()).toBe(true);
   });
 
   test("sends the token in every API request's header, and keeps it out of URLs, localStorage and logs", async () => {

@@ -1,4 +1,6 @@
 /** Tests that a prover's message, which may quote the input, reaches only the task's owner and operators. */
+import { withVisibleErrors } from "../../src/state-machine/queries/prover-messages.ts";
+import type { TaskRecord } from "../../src/state-machine/records.ts";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { createClient } from "../../src/client/index.ts";
 import { type Cluster, eventually, ready, startCluster } from "../cluster/harness.ts";
@@ -85,6 +87,16 @@ test("the owner and operators read the message", async () => {
 
 test.each(["bob", "eve", "gpu"])("no route shows the message to %s", async (token) => {
   expect(await routesThatQuote(token)).toEqual([]);
+});
+
+test("a sealed task doesn't promise that its owner can read the message", () => {
+  const task = {
+    owner: "ann",
+    sealed_to: "age1",
+    error: "crash: withheld",
+    attempts: [],
+  } as unknown as TaskRecord;
+  expect(withVisibleErrors(task, { owner: "eve" }).error).toBe("crash: the prover's message is private.");
 });
 
 test("other tokens get the code and a fixed sentence, and the cluster's own messages in full", async () => {

@@ -4,10 +4,12 @@
  */
 import { effect, signal } from "@preact/signals";
 import type { StreamedEvent } from "../../client/index.ts";
-import { isIdle, isLive } from "./overview.ts";
+import { isIdle, isLive, refreshedAt } from "./overview.ts";
 import { client, noteError } from "./session.ts";
 
 const PER_SECOND_MAX = 200;
+/** How long we wait before reopening a stream that has failed. */
+const REOPEN_MS = 4_000;
 
 export interface SystemEvent {
   readonly name: string;
@@ -54,17 +56,22 @@ async function listen(signal: AbortSignal): Promise<void> {
 
 export function startFollowing(): void {
   let open: AbortController | undefined;
+  let failedAt = 0;
   effect(() => {
+    // The client gives up if its first request fails, so check after every refresh that the stream is open.
+    void refreshedAt.value;
     const wanted = listeners.value.size > 0 && isLive.value && !isIdle.value && !tooMany.value;
     if (wanted === (open !== undefined)) return;
     open?.abort(new Error("no view needs the stream"));
     open = undefined;
-    if (!wanted) return;
+    if (!wanted || Date.now() - failedAt < REOPEN_MS) return;
     const controller = new AbortController();
     open = controller;
     listen(controller.signal)
       .catch((error: unknown) => {
-        if (!controller.signal.aborted) noteError(error);
+        if (controller.signal.aborted) return;
+        failedAt = Date.now();
+        noteError(error);
       })
       .finally(() => {
         controller.abort();

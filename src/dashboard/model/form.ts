@@ -272,10 +272,11 @@ function periodOf(text: string): number | undefined {
 
 /**
  * Splits pasted text into list items. Accepts a JSON array, or values separated by whitespace, commas or
- * semicolons.
+ * semicolons. Free text such as a tag can contain those, so it is split only into lines.
  */
-export function splitList(text: string): readonly string[] {
-  return arrayIn(text) ?? text.split(/[\s,;]+/).filter((item) => item !== "");
+export function splitList(text: string, item?: Field): readonly string[] {
+  const separator = item?.kind === "text" && item.isTrimmed ? /\s*\n\s*/ : /[\s,;]+/;
+  return arrayIn(text) ?? text.split(separator).filter((part) => part !== "");
 }
 
 /** Returns the items of a JSON array of strings and numbers, or undefined if the text is anything else. */

@@ -66,10 +66,11 @@ const formatters: Readonly<Record<`task.${TaskStatus}`, Formatter> & Record<stri
     { task: `${task_id}` },
     attempt === 1 ? "" : `, attempt ${attempt}`,
   ],
-  // This event is also emitted when a lost worker comes back and resumes its attempt.
+  // This is the attempt's first heartbeat, which doesn't mean that a prefetched task has started. It is also
+  // emitted when a lost worker comes back and resumes its attempt.
   "task.in_progress": ({ task_id, worker_id }) => [
     { prover: `${worker_id}` },
-    " is proving ",
+    " acknowledged ",
     { task: `${task_id}` },
   ],
   "task.completed": ({ task_id, worker_id, verified }) =>

@@ -2,8 +2,11 @@
 import { type Filter, type FilterName, statusesOf, tabs } from "./tasks/filter.ts";
 
 export const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i;
+/** Matches a part of an ID or hash, including the abbreviated form that lists display. */
+export const PART_OF_ID = /^[0-9a-f-]{4,63}((…|\.{3})[0-9a-f-]{0,32})?$/i;
 const PREFIXES: Readonly<Record<string, FilterName>> = {
   id: "id",
+  name: "name",
   status: "status",
   circuit: "circuit",
   tag: "tag",
@@ -19,8 +22,9 @@ const TERM = new RegExp(`(?:^|\\s)(${PREFIX}):(?:\\s*(?!(?:${PREFIX}):)("[^"]*"|
 export function parseSearch(
   text: string,
 ): { readonly filter: Filter } | { readonly error: string } | undefined {
-  // Names can contain spaces, so `name:` consumes the rest of the text.
-  const [, others = text, name] = /^(.*?)(?:^|\s)name:\s*(.*)$/i.exec(text.trim()) ?? [];
+  // Names can contain spaces, so `name:` consumes the rest of the text unless its value is quoted.
+  const [, others = text, name] =
+    /^(.*?)(?:^|\s)name:(?!\s*"[^"]*"(?:\s|$))\s*(.*)$/i.exec(text.trim()) ?? [];
   const terms = Array.from(others.matchAll(TERM), ([, prefix = "", value = ""]) => [
     prefix.toLowerCase(),
     value.replace(/^"(.*)"$/, "$1"),

@@ -4,7 +4,10 @@ import type { CircuitView, RegisteredCircuit } from "../../api/circuits.ts";
 import type { FieldError } from "../../api/problem.ts";
 import type { OptionWith } from "../../api/task-options.ts";
 import { declarationOf } from "../../proofs/inputs/input-list.ts";
+import { InvalidField } from "../../proofs/inputs/invalid-field.ts";
+import { declaredValues, readSignals } from "../../proofs/inputs/signal-input.ts";
 import { factsOf } from "../../proofs/systems/catalog.ts";
+import { pointerTo } from "./form.ts";
 import { duration } from "./format.ts";
 import {
   exampleOf,
@@ -55,7 +58,7 @@ const options = fieldOf({
     tags: {
       type: "array",
       maxItems: 16,
-      items: { type: "string", minLength: 1 },
+      items: { type: "string", minLength: 1, "x-trimmed": true },
       description: "Keywords that help you find the task later.",
     },
     requires: {
@@ -81,15 +84,45 @@ export function isOption(name: string): boolean {
   return propertiesOf(options).some((option) => option.name === name);
 }
 
-/** Rewords an error about an option with the label and the unit that the form uses. */
-export function inFormWords(error: FieldError): FieldError {
-  const option = propertiesOf(options).find(({ name }) => error.pointer.split("/")[1] === name);
-  if (option === undefined) return error;
-  const detail = error.detail.replace(option.name, option.label);
+/** Rewords an error with the labels and the units that the form uses. */
+export function inFormWords(error: FieldError, { properties }: ObjectField): FieldError {
+  const property = properties.find(({ name }) => error.pointer.split("/")[1] === name);
+  if (property === undefined) return error;
+  const { name, label, field } = property;
+  // The API calls a list's first item `leaves[0]`, and an object's entry `input.salt`.
+  const detail = error.detail.replace(new RegExp(`^${name}\\b(?:\\[(\\d+)\\]|(\\.))?`), (_, index, dot) =>
+    dot ? "" : index ? `${label} ${Number(index) + 1}` : label,
+  );
   return {
     ...error,
-    detail: option.field.kind === "period" ? detail.replace(/\d+$/, (ms) => duration(Number(ms))) : detail,
+    detail: field.kind === "period" ? detail.replace(/\d+$/, (ms) => duration(Number(ms))) : detail,
   };
+}
+
+/**
+ * Checks the input against the circuit's list of inputs, which the cluster doesn't do.
+ *
+ * @param files The names of the attached files, which can supply the private inputs.
+ */
+export function inputErrors(
+  circuit: CircuitView,
+  body: JsonObject,
+  files: readonly string[],
+): readonly FieldError[] {
+  if (circuit.source !== "registered" || factsOf(circuit.system)?.input !== "signals") return [];
+  const { inputs = [], witness_only } = circuit;
+  const errorAt = (name: string, detail: string) => ({
+    pointer: pointerTo("/input", name),
+    detail: `${name} ${detail}`,
+  });
+  try {
+    const given = declaredValues(readSignals(body.input, "input"), inputs, "input");
+    if (witness_only || files.includes("input") || files.includes("witness")) return [];
+    return inputs.flatMap(({ name }) => (given.has(name) ? [] : errorAt(name, "needs a value")));
+  } catch (error) {
+    if (!(error instanceof InvalidField)) throw error;
+    return [errorAt(error.field.replace(/^input\./, ""), error.detail)];
+  }
 }
 
 /** A duplicate adds its tags to the earlier task and can raise its priority. Its name is reported separately. */

@@ -2,6 +2,7 @@
 import { signal } from "@preact/signals";
 import type { ComponentChildren } from "preact";
 import { useEffect, useRef } from "preact/hooks";
+import { tokenRefused } from "../live/session.ts";
 import { route } from "../routes.ts";
 import { Button } from "./basics.tsx";
 
@@ -77,6 +78,7 @@ function end(yes: boolean): void {
 
 // On another screen, "Delete this task?" would seem to be about a different task.
 route.subscribe(() => end(false));
+tokenRefused.subscribe(() => end(false));
 
 export function Confirmation() {
   const question = pendingPrompt.value;

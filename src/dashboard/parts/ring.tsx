@@ -64,7 +64,10 @@ export function Ring({ overview }: { readonly overview: Overview }) {
   const leader = leaderOf(overview);
   const moved = useMoved(applied_index);
   const points = new Map(replicas.map(({ node_id }, at) => [node_id, pointAt(at, replicas.length)]));
-  const height = Math.max(...[...points.values()].map(({ y }) => y)) + NODE + 22;
+  const bottom = Math.max(...[...points.values()].map(({ y }) => y)) + NODE + 22;
+  // Only the links between three replicas leave the middle free.
+  const captionY = replicas.length === 3 ? SIZE / 2 + 2 : bottom + 14;
+  const height = Math.max(bottom, captionY + 24);
   const top = leader === undefined ? undefined : points.get(leader);
   return (
     <svg
@@ -87,10 +90,10 @@ export function Ring({ overview }: { readonly overview: Overview }) {
       })}
       {applied_index !== undefined && (
         <>
-          <text class="caption" x={SIZE / 2} y={SIZE / 2 + 2}>
+          <text class="caption" x={SIZE / 2} y={captionY}>
             log up to entry
           </text>
-          <text class="index" x={SIZE / 2} y={SIZE / 2 + 20}>
+          <text class="index" x={SIZE / 2} y={captionY + 18}>
             {count(applied_index)}
           </text>
         </>

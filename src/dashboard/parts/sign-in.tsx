@@ -6,6 +6,8 @@ import { sentences } from "../model/format.ts";
 import { Button } from "./basics.tsx";
 
 const REFUSED = "The token was not accepted. Enter another one.";
+const ENDED =
+  "Your token is no longer accepted. It may have been revoked or have expired. Enter another one.";
 
 /** Shows the token's name and role, and the button that signs out. */
 export function Account() {
@@ -32,7 +34,7 @@ export function Account() {
 export function SignIn() {
   const text = useSignal("");
   const remembered = useSignal(false);
-  const message = useSignal(token.peek() === undefined ? "Enter a token to see its data." : REFUSED);
+  const message = useSignal(token.peek() === undefined ? "Enter a token to see its data." : ENDED);
   const field = useRef<HTMLInputElement>(null);
   useEffect(() => field.current?.focus(), []);
   const enter = async (event: SubmitEvent): Promise<void> => {

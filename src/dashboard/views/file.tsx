@@ -4,6 +4,7 @@ import { fileSize } from "../../util/bytes.ts";
 import { findFiles } from "../live/files.ts";
 import { permissions } from "../live/permission.ts";
 import { useQuery } from "../live/query.ts";
+import { client } from "../live/session.ts";
 import { dayAndClock } from "../model/format.ts";
 import { Copy, Empty, Fact, Failure, Loading } from "../parts/basics.tsx";
 import { DeleteFile, UsedBy } from "../parts/files/usage.tsx";
@@ -14,6 +15,16 @@ export function FileView({ id }: DetailProps) {
   const { answer, reload } = useQuery(`file/${id}`, (signal) => findFiles({ id }, signal));
   const { value, error } = answer.value;
   const [file] = value ?? [];
+  const listed = file?.tasks.length ?? 0;
+  // Names don't change, so we read them only once.
+  const named = useQuery(
+    `tasks of file/${id} ${listed > 1}`,
+    async (signal) =>
+      listed > 1
+        ? (await client.peek().tasks.list({ file: id, limit: listed, consistency: "stale", signal })).items
+        : [],
+    () => true,
+  );
   return (
     <div class="file-list">
       <a class="back" href={backTo("files")}>
@@ -47,7 +58,7 @@ export function FileView({ id }: DetailProps) {
             <code>{file.sha256}</code> <Copy text={file.sha256} what="the hash" />
           </Fact>
           <Fact name="Used by" wide>
-            <UsedBy file={file} />
+            <UsedBy file={file} named={named.answer.value.value} />
           </Fact>
         </dl>
       )}

@@ -15,9 +15,9 @@ import { href, route } from "../routes.ts";
 const storedBytes = (file: ListedFile): number => (file.complete ? file.bytes : file.uploaded_bytes);
 
 export function FilesView() {
-  const { cursor, sha256 } = route.value.query;
-  const { answer, reload } = useQuery(`files ${cursor} ${sha256}`, (signal) =>
-    listFiles({ sha256 }, cursor, signal),
+  const { cursor, sha256, text } = route.value.query;
+  const { answer, reload } = useQuery(`files ${cursor} ${sha256} ${text}`, (signal) =>
+    listFiles({ sha256, text }, cursor, signal),
   );
   const { value, error, stale } = answer.value;
   const { seesAllFiles } = permissions.value;
@@ -27,6 +27,7 @@ export function FilesView() {
       <header class="head">
         <h1>
           Files
+          {text !== undefined && ` that match ${text}`}
           {sha256 !== undefined && (
             <>
               {" "}
@@ -43,7 +44,9 @@ export function FilesView() {
         )}
       </header>
       {lacksStore && (
-        <Empty title="This cluster has no file store">docs/files.md shows how to add one.</Empty>
+        <Empty title="This cluster has no file store">
+          <code>docs/files.md</code> shows how to add one.
+        </Empty>
       )}
       {error !== undefined && !lacksStore && <Failure error={error} retry={reload} />}
       {value === undefined && error === undefined && <Loading />}
@@ -91,9 +94,9 @@ export function FilesView() {
       )}
       {!seesAllFiles && !lacksStore && <p class="muted">Other tokens' files are hidden.</p>}
       <p class="pages">
-        {cursor !== undefined && <a href={href("files", undefined, { sha256 })}>First page</a>}
+        {cursor !== undefined && <a href={href("files", undefined, { sha256, text })}>First page</a>}
         {value?.next_cursor !== undefined && (
-          <a href={href("files", undefined, { sha256, cursor: value.next_cursor })}>Next page</a>
+          <a href={href("files", undefined, { sha256, text, cursor: value.next_cursor })}>Next page</a>
         )}
       </p>
     </div>

@@ -111,14 +111,15 @@ function About({ circuit }: { readonly circuit: CircuitView }) {
 }
 
 /** Replaces the form, which would send the private input unencrypted before the cluster could reject it. */
-function SealedOnly({ circuit: { name, system } }: { readonly circuit: RegisteredCircuit }) {
+function SealedOnly({ circuit }: { readonly circuit: RegisteredCircuit }) {
+  const { name, system } = circuit;
   return (
     <div class="note muted">
       <p>
         <strong>{name} accepts only sealed tasks.</strong> This page can't seal an input, so use the CLI.
         Replace POOL_KEY with the pools' public key, which starts with <code>age1</code>.
       </p>
-      <CliCommand words={sealArguments({ circuit: name, verified: system !== "external" })} />
+      <CliCommand words={sealArguments({ circuit: name, verified: system !== "external" }, circuit)} />
     </div>
   );
 }

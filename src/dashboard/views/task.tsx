@@ -11,7 +11,7 @@ import { refresh } from "../live/overview.ts";
 import { permissions } from "../live/permission.ts";
 import { type Query, useEveryRefresh, useQuery } from "../live/query.ts";
 import { client } from "../live/session.ts";
-import { duration } from "../model/format.ts";
+import { dayAndClock, duration } from "../model/format.ts";
 import { endings } from "../model/tasks/phases.ts";
 import { Age, Copy, Empty, Failure, Loading, Panel } from "../parts/basics.tsx";
 import { CliCommand } from "../parts/command.tsx";
@@ -101,6 +101,7 @@ function Header({
           {task.owner !== undefined && <span>owner {task.owner}</span>}
           {task.other_owner && <span>another token's task</span>}
           {priority !== 0 && <span>priority {priority}</span>}
+          {task.deadline !== undefined && <span>deadline {dayAndClock(Date.parse(task.deadline))}</span>}
           {task.requires !== undefined && (
             <span>
               requires <Labels of={task.requires} />
@@ -131,7 +132,7 @@ function Loaded({ found: { task, attempts }, changed }: { found: Found; changed:
   // A completed task isn't fetched again, but its pipeline is, which shows when the task has been deleted.
   const isDeleted = error?.code === "task-not-found";
   useEffect(() => void (isDeleted && changed()), [isDeleted]);
-  const advice = adviceFor(task, pipeline);
+  const advice = adviceFor(task, circuit, pipeline);
   const reproduce = permissions.value.may("operator") ? reproduceArguments(task, circuit) : undefined;
   return (
     <>
@@ -144,7 +145,9 @@ function Loaded({ found: { task, attempts }, changed }: { found: Found; changed:
       {!hasEnded(task.status) && <Waiting task={task} />}
       {hasEnded(task.status) && task.status !== "completed" && task.error !== undefined && (
         <p class={`note ${endings[task.status].tone}`}>
-          <strong>Reason:</strong> <span class="error-text">{task.error}</span>
+          {/* A cancellation has no error of its own. */}
+          <strong>{task.status === "cancelled" ? "Last error:" : "Reason:"}</strong>{" "}
+          <span class="error-text">{task.error}</span>
         </p>
       )}
       {advice !== undefined && <div class="note muted">{advice.content}</div>}

@@ -83,6 +83,19 @@ export async function warnOfEffects(
     "scheduled task",
     "will start without waiting for the rest of the delay",
   );
+  const deadlines = new Map(parts.flatMap((part) => part.deadlines ?? []));
+  const passed = [...deadlines.values()].filter((deadline) => deadline <= Date.now()).length;
+  warn(
+    passed,
+    "task",
+    `will lose ${passed === 1 ? "its deadline, which has" : "their deadlines, which have"} passed`,
+  );
+  const invalid = new Set(parts.flatMap((part) => part.invalid ?? [])).size;
+  warn(
+    invalid,
+    "task",
+    `failed because of ${invalid === 1 ? "its" : "their"} input, which a retry doesn't change`,
+  );
   warn(ancestors.size, "earlier pipeline step", "will be retried too");
   warn(
     [...others("descendants")].filter((taskId) => !ancestors.has(taskId)).length,

@@ -11,6 +11,7 @@ import {
 } from "../records.ts";
 import type { State } from "../state/state.ts";
 import { COUNTED, SCALES } from "../state/work-history.ts";
+import { isInvalidInput } from "./prover-messages.ts";
 
 /** How long a circuit's failures count. */
 const WINDOW_HOURS = 24;
@@ -61,7 +62,7 @@ export function isBlameless(state: State, worker: WorkerRecord, now: Instant): b
   if (task === undefined) return true;
   const { cause, error } = task.attempts.findLast((one) => one.worker_id === worker_id) ?? {};
   if (cause === "machine") return false;
-  return error?.startsWith("invalid-input:") || failingCircuits(state, now).includes(task.circuit);
+  return isInvalidInput(error) || failingCircuits(state, now).includes(task.circuit);
 }
 
 /** Lists the workers that are failing through their own fault and may still receive tasks, worst first. */

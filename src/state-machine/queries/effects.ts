@@ -12,6 +12,7 @@ import type { State } from "../state/state.ts";
 import { statementBytes } from "../state/statement-bytes.ts";
 import { allows } from "../task-status.ts";
 import type { Effects, EffectsQuery, SkipReason } from "../views.ts";
+import { isInvalidInput } from "./prover-messages.ts";
 
 const READ_BYTES_MAX = 4_000_000;
 /** The estimated size of an ordinary record. */
@@ -21,6 +22,8 @@ const CHILDREN_MAX = READ_BYTES_MAX / RECORD_BYTES;
 export function effectsOf(state: State, { action, task_ids, by }: EffectsQuery): Effects {
   const skipped: [string, SkipReason][] = [];
   const delayed = new Set<string>();
+  const deadlines = new Map<string, number>();
+  const invalid = new Set<string>();
   const ancestors = new Set<string>();
   const descendants = new Set<string>();
   let bytes = 0;
@@ -82,7 +85,11 @@ export function effectsOf(state: State, { action, task_ids, by }: EffectsQuery):
       for (const { task_id } of reopened) ancestors.add(task_id);
       // A retry ends the delays of the task and its ancestors, whereas its descendants keep theirs.
       const retried = [task, ...reopened];
-      for (const { task_id, not_before = 0 } of retried) if (not_before > state.now) delayed.add(task_id);
+      for (const { task_id, not_before = 0, deadline, status, error } of retried) {
+        if (not_before > state.now) delayed.add(task_id);
+        if (deadline !== undefined) deadlines.set(task_id, deadline);
+        if (status === "failed" && isInvalidInput(error)) invalid.add(task_id);
+      }
       addDescendants(
         retried.map(({ task_id }) => task_id),
         ({ failed_parent }) => failed_parent !== undefined,
@@ -105,6 +112,8 @@ export function effectsOf(state: State, { action, task_ids, by }: EffectsQuery):
     truncated,
     skipped,
     delayed: [...delayed],
+    deadlines: [...deadlines],
+    invalid: [...invalid],
     ancestors: [...ancestors],
     descendants: [...descendants],
   };

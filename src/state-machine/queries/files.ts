@@ -1,5 +1,6 @@
 /** Lists a caller's files, along with the holds, tasks and circuits that keep each one alive. */
 
+import type { TaskRecord } from "../records.ts";
 import { circuitsWith, managedBy } from "../file-access.ts";
 import { type FileRecord, type FileView, partLength } from "../file-records.ts";
 import { type Caller, mayUseCircuit } from "../owners.ts";
@@ -15,8 +16,7 @@ const READ_MAX = 2_000;
 const AFTER_ALL_IDS = "~";
 
 /** Returns what a task calls the file. A file has no name of its own. */
-function nameIn(state: State, taskId: string, fileId: string): string | undefined {
-  const task = state.task(taskId);
+function nameIn(task: TaskRecord | undefined, fileId: string): string | undefined {
   if (resultOf(task)?.file_id === fileId) return "result";
   return Object.entries(task?.files ?? {}).find(
     ([, file]) => "file_id" in file && file.file_id === fileId,
@@ -35,10 +35,12 @@ function viewOf(state: State, file: FileRecord, by: Caller | undefined): FileVie
           task && mayUseCircuit(task.circuit, by) ? task : [],
         );
   const newest = shown.at(-1);
-  const name = newest && nameIn(state, newest.task_id, file_id);
+  const task = newest && state.task(newest.task_id);
+  const name = nameIn(task, file_id);
   return {
     file_id,
     ...(name && { name }),
+    ...(task?.name && { task_name: task.name }),
     sha256,
     bytes,
     complete: file.state === "complete",

@@ -8,11 +8,17 @@ import type { AttemptRecord, TaskRecord } from "../records.ts";
 /** The start of the only stored error that has no code. It is replicated state, so it never changes. */
 export const GIVEN_UP = "given up after ";
 
-const HIDDEN = "the prover's message is private. The task's owner and operators can read it in the task.";
+/** Whether a stored error has the code `invalid-input`. */
+export const isInvalidInput = (error = ""): boolean => error.startsWith("invalid-input:");
 
-/** Replaces the message in `CODE: MESSAGE` with a fixed sentence. A code can contain colons, but no spaces. */
-export function withoutMessage(error: string): string {
-  return `${/^\S+: /.exec(error)?.[0] ?? ""}${HIDDEN}`;
+/**
+ * Replaces the message in `CODE: MESSAGE` with a fixed text. A code can contain colons, but no spaces.
+ *
+ * @param isSealed Whether the task is sealed, so that its pool has withheld the reason from the owner too.
+ */
+export function withoutMessage(error: string, isSealed = false): string {
+  const readers = isSealed ? "" : " The task's owner and operators can read it in the task.";
+  return `${/^\S+: /.exec(error)?.[0] ?? ""}the prover's message is private.${readers}`;
 }
 
 /** Whether a prover wrote the attempt's error. The cluster writes the errors for all other outcomes. */
@@ -31,7 +37,9 @@ function isClusters({ error, status, failed_parent, attempts }: TaskRecord): boo
 export function withVisibleErrors(task: TaskRecord, by: Caller | undefined): TaskRecord {
   if (mayChange(task, by)) return task;
   const hide = <One extends { readonly error?: string }>(one: One): One =>
-    one.error === undefined ? one : { ...one, error: withoutMessage(one.error) };
+    one.error === undefined
+      ? one
+      : { ...one, error: withoutMessage(one.error, task.sealed_to !== undefined) };
   const attempts = task.attempts.map((attempt) => (isProvers(attempt) ? hide(attempt) : attempt));
   return { ...(isClusters(task) ? task : hide(task)), attempts };
 }

@@ -9,14 +9,20 @@ import { type Client, ClientError } from "../../../client/index.ts";
 type Bulk = Client["tasks"]["bulk"];
 type Selection = Pick<BulkRequest, "action" | "filter">;
 
-export async function countMatches(bulk: Bulk, selection: Selection, signal?: AbortSignal): Promise<number> {
-  let matched = 0;
+/** Counts the matching tasks, and those of them that the action wouldn't skip. */
+export async function countMatches(
+  bulk: Bulk,
+  selection: Selection,
+  signal?: AbortSignal,
+): Promise<{ readonly matched: number; readonly changeable: number }> {
+  let [matched, changeable] = [0, 0];
   for (let cursor: string | undefined = FIRST_CURSOR; cursor !== undefined && !signal?.aborted;) {
     const part = await bulk({ ...selection, dry_run: true, cursor });
     matched += part.matched;
+    changeable += part.remaining;
     cursor = part.next_cursor;
   }
-  return matched;
+  return { matched, changeable };
 }
 
 /**
@@ -32,7 +38,7 @@ export async function changeExactly(
   { signal, onChanged }: { readonly signal: AbortSignal; readonly onChanged: (changed: number) => void },
 ): Promise<{ readonly changed: number; readonly differs: boolean }> {
   // Recount first, because a paginated request can check `expected_count` only against its own page.
-  const matched = await countMatches(bulk, selection, signal);
+  const { matched } = await countMatches(bulk, selection, signal);
   if (matched !== total) return { changed: 0, differs: !signal.aborted };
   let [changed, remaining] = [0, total];
   try {

@@ -51,7 +51,7 @@ function Load({ row: { name: circuit, load } }: { readonly row: CircuitRow }) {
             oldest <Age of={waiting_since} words={(since, now) => roughDuration(Math.max(0, now - since))} />
           </small>
         )}
-        {unmatched > 0 && (
+        {unmatched > 0 && slots > 0 && (
           <a class="lacking" href={href("tasks", undefined, { circuit, unmatched: "true" })}>
             {count(unmatched)} unmatched
           </a>

@@ -44,7 +44,17 @@ function Choice({
 /** Injects or removes a fault, and closes the dialog. */
 type Inject = typeof injectFault;
 
-function SlowDown({ node_id, inject }: { readonly node_id: string; readonly inject: Inject }) {
+function SlowDown({
+  node_id,
+  inject,
+  isNeeded,
+  refused,
+}: {
+  readonly node_id: string;
+  readonly inject: Inject;
+  readonly isNeeded: boolean;
+  readonly refused: string | undefined;
+}) {
   const delayMs = useSignal(200);
   const lostPercent = useSignal(0);
   const field = (label: string, value: typeof delayMs, max: number) => (
@@ -64,7 +74,8 @@ function SlowDown({ node_id, inject }: { readonly node_id: string; readonly inje
   return (
     <Choice
       title="Slow down"
-      effect="Its messages to other replicas are delayed or lost."
+      effect={`Its messages to other replicas are delayed or lost.${isNeeded ? " That can cost the cluster its quorum until you heal it." : ""}`}
+      refused={refused}
       run={() => inject(node_id, "degrade", { delay_ms: delayMs.value, drop_rate: lostPercent.value / 100 })}
     >
       <span class="fields">
@@ -109,7 +120,7 @@ function Faults({ replica, inject }: { readonly replica: ReplicaOverview; readon
         refused={refused}
         run={() => inject(node_id, "isolate")}
       />
-      <SlowDown node_id={node_id} inject={inject} />
+      <SlowDown node_id={node_id} inject={inject} isNeeded={isNeeded} refused={refused} />
       <Choice
         title="Reset"
         effect="It loses its memory and restarts from its storage, as after a crash."

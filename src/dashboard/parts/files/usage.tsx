@@ -1,6 +1,7 @@
 /** Shows what keeps a file stored, and the button that deletes an unused one. */
 
 import type { ListedFile } from "../../../api/files.ts";
+import type { TaskView } from "../../../api/tasks.ts";
 import { fileSize } from "../../../util/bytes.ts";
 import { act } from "../../live/actions.ts";
 import { permissions } from "../../live/permission.ts";
@@ -8,20 +9,37 @@ import { client } from "../../live/session.ts";
 import { abbreviate, count, moment, plural } from "../../model/format.ts";
 import { href } from "../../routes.ts";
 import { Actions } from "../actions.tsx";
-import { Button, Id } from "../basics.tsx";
+import { Button, TaskLink } from "../basics.tsx";
 import { confirm } from "../dialog.tsx";
 
-/** @param brief Lists only the newest task, and links to the file's page for the others. */
-export function UsedBy({ file, brief }: { readonly file: ListedFile; readonly brief?: true }) {
-  const { file_id, tasks, task_count, circuits, holds, kept_until } = file;
+/**
+ * @param brief Lists only the newest task, and links to the file's page for the others.
+ * @param named Tasks whose names are known. The file itself has only the name of the newest.
+ */
+export function UsedBy({
+  file,
+  brief,
+  named,
+}: {
+  readonly file: ListedFile;
+  readonly brief?: true;
+  readonly named?: readonly TaskView[] | undefined;
+}) {
+  const { file_id, tasks, task_name, task_count, circuits, holds, kept_until } = file;
   const shown = tasks.toReversed().slice(0, brief && 1);
   const others = task_count - shown.length;
   const more = shown.length === 0 ? plural(others, "task") : `and ${count(others)} more`;
   return (
     <>
-      {shown.map((task) => (
-        <div key={task}>
-          Task <Id of={task} href={href("tasks", task)} />
+      {shown.map((task_id, nth) => (
+        <div key={task_id}>
+          Task{" "}
+          <TaskLink
+            of={{
+              task_id,
+              name: nth === 0 ? task_name : named?.find((task) => task.task_id === task_id)?.name,
+            }}
+          />
         </div>
       ))}
       {others > 0 && (

@@ -45,13 +45,16 @@ function Tasks({ shown, workers }: { readonly shown: number; readonly workers: n
     client.peek().tasks.list({ status: PROVING, limit: TASKS_READ, consistency: "stale", signal }),
   );
   useEveryRefresh(query, ({ items }) => items.some(({ progress }) => progress !== undefined));
-  // A lost worker's tasks are no longer being proved, so don't wait for this list's turn to be read.
-  const before = useRef(workers);
+  // If a worker was lost or a slot has become free, a listed task is no longer being proved. So don't wait for
+  // this list's turn to be read.
+  const before = useRef({ workers, shown });
   useEffect(() => {
-    if (workers < before.current) readEarly(query.reload);
-    before.current = workers;
-  }, [workers]);
-  const { items = [] } = query.answer.value.value ?? {};
+    if (workers < before.current.workers || shown < before.current.shown) readEarly(query.reload);
+    before.current = { workers, shown };
+  }, [workers, shown]);
+  const { value, stale, error } = query.answer.value;
+  // A cached list is from before the slots were last empty.
+  const items = (stale && error === undefined ? undefined : value?.items) ?? [];
   return (
     <ul class="being-proved">
       {inSlots(items, shown).map((task) => (

@@ -1,17 +1,20 @@
 /** The form's controls for attaching files. */
 import type { Signal } from "@preact/signals";
 import { useId } from "preact/hooks";
+import type { RegisteredCircuit } from "../../../api/circuits.ts";
 import type { FieldError } from "../../../api/problem.ts";
 import { fileSize } from "../../../util/bytes.ts";
-import { type Attachment, attachmentOf } from "../../model/attachments.ts";
+import { type Attachment, namesRead, withChosen } from "../../model/attachments.ts";
 import { IconButton } from "../basics.tsx";
 import { Errors } from "./input.tsx";
 
 export function Attachments({
   of: attachments,
+  circuit,
   errors,
 }: {
   readonly of: Signal<readonly Attachment[]>;
+  readonly circuit: RegisteredCircuit;
   readonly errors: readonly FieldError[];
 }) {
   const id = useId();
@@ -19,12 +22,16 @@ export function Attachments({
     attachments.value = next;
   };
   const all = attachments.value;
+  const read = namesRead(circuit);
   return (
     <fieldset class="group" aria-describedby={id}>
       <legend>
         Files <span class="muted">optional</span>
       </legend>
-      <small>The prover receives each file under the name that you give it.</small>
+      <small>
+        The prover receives each file under the name that you give it.
+        {read.length > 0 && ` The built-in prover reads only a file named ${read.join(" or ")}.`}
+      </small>
       <ol class="items">
         {all.map(({ name, file }, nth) => (
           <li key={nth}>
@@ -51,7 +58,7 @@ export function Attachments({
         multiple
         aria-label="Attach files"
         onChange={({ currentTarget }) => {
-          set([...all, ...Array.from(currentTarget.files ?? [], attachmentOf)]);
+          void withChosen(all, [...(currentTarget.files ?? [])], circuit).then(set);
           currentTarget.value = "";
         }}
       />

@@ -117,6 +117,7 @@ function ListFields({ draft, label, pointer, required, form, change }: FieldProp
     >
       {isText ? (
         <Lines
+          item={field.item}
           texts={items.map((item) => (item.kind === "input" ? item.text : ""))}
           label={`${label}, one per line`}
           masked={field.item.secret === true && !form.revealed}
@@ -192,7 +193,7 @@ function Item({ draft, label, pointer, form, change, paste }: ItemProps) {
         describedBy={id}
         change={change}
         onPaste={(event) => {
-          const texts = splitList(event.clipboardData?.getData("text") ?? "");
+          const texts = splitList(event.clipboardData?.getData("text") ?? "", draft.field);
           if (paste === undefined || texts.length < 2) return;
           event.preventDefault();
           paste(texts);

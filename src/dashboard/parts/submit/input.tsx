@@ -1,6 +1,7 @@
 /** The input controls of a schema-generated form. */
 import type { FieldError } from "../../../api/problem.ts";
 import { type Draft, type InputDraft, splitList } from "../../model/form.ts";
+import type { Field } from "../../model/schema.ts";
 
 interface InputProps {
   readonly draft: InputDraft;
@@ -84,14 +85,16 @@ export function Errors({ of, id }: { readonly of: readonly FieldError[]; readonl
   );
 }
 
-/** Edits a list in a text area, one item per line. Pasted text is also split on commas and spaces. */
+/** Edits a list in a text area, one item per line. Pasted text is split as it is in a single field. */
 export function Lines({
+  item,
   texts,
   label,
   masked,
   invalid,
   change,
 }: {
+  readonly item: Field;
   readonly texts: readonly string[];
   readonly label: string;
   readonly masked: boolean;
@@ -110,7 +113,7 @@ export function Lines({
       onInput={({ currentTarget }) => change(currentTarget.value.split("\n"))}
       onPaste={(event) => {
         const { value, selectionStart, selectionEnd } = event.currentTarget;
-        const pasted = splitList(event.clipboardData?.getData("text") ?? "").join("\n");
+        const pasted = splitList(event.clipboardData?.getData("text") ?? "", item).join("\n");
         event.preventDefault();
         change(`${value.slice(0, selectionStart)}${pasted}${value.slice(selectionEnd)}`.split("\n"));
       }}

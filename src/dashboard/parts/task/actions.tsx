@@ -53,7 +53,7 @@ export function TaskActions({
     const done = await changeShown(action, [task], (_, notes) =>
       confirm({
         title: `${verb} this task?`,
-        text: sentences([...notes, ...stop, effect]),
+        text: sentences([effect, ...stop, ...notes]),
         yes: `${verb} the task`,
         dangerous,
       }),

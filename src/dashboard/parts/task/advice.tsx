@@ -1,5 +1,6 @@
 /** Tells the user what to do about a task that finished without a result, if a retry can't help. */
 import type { ComponentChildren } from "preact";
+import type { CircuitView } from "../../../api/circuits.ts";
 import type { Pipeline } from "../../../api/graphs.ts";
 import type { TaskView } from "../../../api/tasks.ts";
 import { hasEnded } from "../../../state-machine/task-status.ts";
@@ -18,7 +19,7 @@ export interface Advice {
 
 const final = (text: ComponentChildren): Advice => ({ isFinal: true, content: <p>{text}</p> });
 
-function inputAdvice(task: TaskView): Advice {
+function inputAdvice(task: TaskView, circuit: CircuitView | undefined): Advice {
   if (!permissions.value.mayChange("submitter", task))
     return final("A retry would use the same input, so its owner has to submit a corrected one.");
   if (task.sealed_to === undefined)
@@ -37,7 +38,7 @@ function inputAdvice(task: TaskView): Advice {
           A retry would use the same input. This page can't seal one, so submit the corrected input with the
           CLI:
         </p>
-        <CliCommand words={sealArguments(task)} />
+        <CliCommand words={sealArguments(task, circuit)} />
       </>
     ),
   };
@@ -75,10 +76,14 @@ function causeAdvice(
   }
 }
 
-export function adviceFor(task: TaskView, pipeline: Pipeline | undefined): Advice | undefined {
+export function adviceFor(
+  task: TaskView,
+  circuit: CircuitView | undefined,
+  pipeline: Pipeline | undefined,
+): Advice | undefined {
   const { task_id, status, error_code } = task;
   if (!hasEnded(status) || status === "completed") return undefined;
-  if (status === "failed" && error_code === "invalid-input") return inputAdvice(task);
+  if (status === "failed" && error_code === "invalid-input") return inputAdvice(task, circuit);
   if (pipeline === undefined) return undefined;
   // A step can also be missing because it didn't fit in the response, or because this token can't see it.
   const isWhole = !pipeline.truncated && permissions.value.limit === undefined;

@@ -1,11 +1,14 @@
 /** Draws a diagram of a task's pipeline. */
 import { signal, useSignal } from "@preact/signals";
+import { useEffect } from "preact/hooks";
 import { taskStatuses } from "../../../api/constants.ts";
 import type { Pipeline as Found, PipelineStep } from "../../../api/graphs.ts";
+import { shownStatus } from "../../../api/task-times.ts";
 import type { TaskView } from "../../../api/tasks.ts";
-import { isLeased } from "../../../state-machine/task-status.ts";
+import { hasEnded, isLeased } from "../../../state-machine/task-status.ts";
 import { type QueryState, useEveryRefresh, useQuery } from "../../live/query.ts";
 import { client } from "../../live/session.ts";
+import { readEarly } from "../../live/throttle.ts";
 import { count, plural } from "../../model/format.ts";
 import { layoutOf, obstacleOf, type Row } from "../../model/tasks/pipeline.ts";
 import { href } from "../../routes.ts";
@@ -150,28 +153,33 @@ function FirstCause({ found: { steps, first_cause } }: { readonly found: Found }
       <strong>Root cause:</strong> <TaskLink of={step} /> of {circuit} ended as{" "}
       {statusWord(status).toLowerCase()}
       {followers > 0 && `, and ${plural(followers, "task")} failed with it${remedy}`}.{" "}
-      <span class="error-text">{first_cause?.error}</span>
+      {status !== "cancelled" && <span class="error-text">{first_cause?.error}</span>}
     </p>
   );
 }
 
-export function usePipeline({ task_id }: TaskView): QueryState<Found> {
+export function usePipeline({ task_id, status }: TaskView): QueryState<Found> {
   const query = useQuery(`pipeline/${task_id}`, (signal) =>
     client.peek().tasks.pipeline(task_id, { consistency: "stale", signal, retry_for_ms: 0 }),
   );
   useEveryRefresh(query, ({ steps }) => steps.length > 1 && steps.some(({ status }) => isLeased(status)));
+  // Finishing or reopening a task changes the other steps too, so don't wait for this query's turn.
+  useEffect(() => {
+    const { steps = [] } = query.answer.peek().value ?? {};
+    const own = steps.find((step) => step.task_id === task_id);
+    if (steps.length > 1 && own && hasEnded(own.status) !== hasEnded(status)) readEarly(query.reload);
+  }, [status]);
   return query.answer.value;
 }
 
-export function Pipeline({
-  task: { task_id, after = {} },
-  found,
-}: {
-  readonly task: TaskView;
-  readonly found: Found | undefined;
-}) {
+export function Pipeline({ task, found }: { readonly task: TaskView; readonly found: Found | undefined }) {
   if (found === undefined || found.steps.length < 2) return null;
-  const { steps, truncated } = found;
+  const { task_id, after = {} } = task;
+  const { truncated } = found;
+  // The task is read more often than its pipeline, and the diagram must agree with the page's header.
+  const steps = found.steps.map((step) =>
+    step.task_id === task_id ? { ...step, status: shownStatus(task) } : step,
+  );
   const named = [...steps.map((step) => step.after ?? {}), after].flatMap((one) => Object.entries(one));
   const cause = found.first_cause?.task_id;
   const columns = isWide.value ? 8 : 4;

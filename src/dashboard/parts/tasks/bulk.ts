@@ -27,7 +27,7 @@ export const progress = signal<Progress | undefined>(undefined);
 function confirmAction(action: TaskAction, tasks: number, notes: readonly string[]): Promise<boolean> {
   const { verb, effect, dangerous } = actions[action];
   const question = `${verb} ${plural(tasks, "task")}`;
-  return confirm({ title: `${question}?`, text: sentences([...notes, effect]), yes: question, dangerous });
+  return confirm({ title: `${question}?`, text: sentences([effect, ...notes]), yes: question, dangerous });
 }
 
 /** Reports an action's outcome. It is a success only if it changed something and skipped nothing. */
@@ -134,8 +134,9 @@ export async function changeAll(action: TaskAction, filter: Filter): Promise<boo
   };
   for (;;) {
     effects.length = 0;
-    const total = await act(verb, () => countMatches(bulk, selection));
-    if (total === undefined) return changed > 0;
+    const counted = await act(verb, () => countMatches(bulk, selection));
+    if (counted === undefined) return changed > 0;
+    const { matched, changeable: total } = counted;
     if (total === 0 && changed === 0) {
       report(`None of the matching tasks can be ${done}`, false, effects);
       return false;
@@ -149,7 +150,7 @@ export async function changeAll(action: TaskAction, filter: Filter): Promise<boo
     };
     onChanged(0);
     const ended = await act(verb, () =>
-      changeExactly(bulk, selection, total, { signal: stopping.signal, onChanged }),
+      changeExactly(bulk, selection, matched, { signal: stopping.signal, onChanged }),
     );
     progress.value = undefined;
     if (ended === undefined) return true;

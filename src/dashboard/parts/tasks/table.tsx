@@ -58,7 +58,9 @@ function Row({
         {task.waiting?.interruptions && (
           <small>moved back after {task.waiting.interruptions} interruptions</small>
         )}
-        {task.unmatched && <small>no worker matches</small>}
+        {task.unmatched && (
+          <small>{task.waiting?.for === "worker" ? "no worker" : "no worker matches"}</small>
+        )}
       </td>
       <td>
         <TaskLink of={task} />
