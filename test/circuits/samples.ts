@@ -15,6 +15,7 @@ export interface Sample extends Scheme, Recorded {
   readonly input: Readonly<Record<string, unknown>>;
   /** The name of a public input, and its position among the public signals. */
   readonly public_input: readonly [string, number];
+  readonly private_input: string;
   /** A change to the input that makes an assertion fail. */
   readonly violation: Readonly<Record<string, unknown>>;
   /** snarkjs's calldata for the recorded proof. */
@@ -35,6 +36,7 @@ function ownSample(scheme: Scheme): Sample {
     zkey,
     input: CIRCUITS.mul.input,
     public_input: ["p", 1],
+    private_input: "s",
     violation: { s: 13 },
     calldata: readFileSync(calldata, "utf8"),
     native_proof: withoutCurve,
@@ -55,13 +57,14 @@ function vectorSample(directory: string, { protocol, curve }: Scheme): Sample {
     zkey: path(`${protocol}.zkey`),
     input: json(join(directory, "input.json")),
     public_input: ["id", 3],
+    private_input: "salt",
     violation: { lines: [20, 13, 4, 5] },
     calldata: readFileSync(path(`${protocol}.calldata.txt`), "utf8"),
     native_proof: json(path(`${protocol}.rapidsnark.json`)),
   };
 }
 
-const { CIRCOM_VECTORS } = process.env;
+export const { CIRCOM_VECTORS } = process.env;
 export const SAMPLES: readonly Sample[] = [
   ...SCHEMES.map(ownSample),
   ...(CIRCOM_VECTORS ? SCHEMES.map((scheme) => vectorSample(CIRCOM_VECTORS, scheme)) : []),

@@ -2,7 +2,7 @@
  * Runs each circom feature with Groth16, PLONK and FFLONK on both curves, against a real cluster and pool. Add a
  * test here for each new feature.
  */
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from "vitest";
@@ -14,7 +14,8 @@ import { systemCapabilities } from "../../src/proofs/systems/index.ts";
 import { startCluster, type TestCluster } from "../../testing/index.ts";
 import { loadCalculator } from "../../worker-sim/prover/calculator/calculator.ts";
 import { CIRCUITS, circuitFiles, type Recorded, recorded, SCHEMES } from "../circuits/index.ts";
-import { SAMPLES } from "../circuits/samples.ts";
+import { r1cs } from "../circuits/r1cs.ts";
+import { CIRCOM_VECTORS, SAMPLES } from "../circuits/samples.ts";
 import { troika } from "../cli/in-process.ts";
 import { registerAndPull } from "../files/support.ts";
 import { PATIENT_TIMING } from "../support/timing.ts";
@@ -24,6 +25,12 @@ import { type InProcessPool, startPool } from "../worker-sim/in-process-pool.ts"
 const CONTRACTS = {
   bn128: { groth16: "uint256[2] uint256[2][2] uint256[2]", plonk: "uint256[24]", fflonk: "bytes32[24]" },
   bls12381: { groth16: "uint256[4] uint256[8] uint256[4]", plonk: "uint256[42]", fflonk: "bytes32[32]" },
+};
+
+/** A witness command that saves its input next to the provers file, and rejects it while quoting it. */
+const REJECTING_CALCULATOR = {
+  witness: ["sh", "-c", 'cp "$0" "$2/seen.json"; cat "$0" >&2; exit 65', "{input}", "{witness}", "{folder}"],
+  run: ["true", "{witness}"],
 };
 
 const directory = mkdtempSync(join(tmpdir(), "troika-circom-"));
@@ -40,7 +47,11 @@ beforeAll(async () => {
   recipient = (await troika("key", TROIKA_IDENTITY_FILE)).output.trim();
   cluster = await startCluster({ variables: { ...PATIENT_TIMING, REPLICAS: "1", LEASE_MS: "3600000" } });
   ({ client } = cluster);
-  pool = await startPool(cluster.url, { ARTIFACTS_DIR: join(directory, "cache"), TROIKA_IDENTITY_FILE });
+  const PROVERS_FILE = join(directory, "provers.json");
+  const circuits = Object.fromEntries(SAMPLES.map(({ name }) => [`${name}-command`, REJECTING_CALCULATOR]));
+  writeFileSync(PROVERS_FILE, JSON.stringify({ circuits }));
+  const ARTIFACTS_DIR = join(directory, "cache");
+  pool = await startPool(cluster.url, { ARTIFACTS_DIR, TROIKA_IDENTITY_FILE, PROVERS_FILE });
 });
 afterEach(() => void vi.unstubAllEnvs());
 afterAll(async () => {
@@ -49,10 +60,16 @@ afterAll(async () => {
   rmSync(directory, { recursive: true });
 });
 
-/** Registers a key without artifacts, so that the pool ignores it, and completes a task with the given proof. */
-async function deliver(name: string, { verifying_key, proof, public_inputs }: Recorded) {
+/** Registers a key without artifacts, which the pool ignores unless it has a command for the circuit. */
+async function register(name: string, { verifying_key, public_inputs }: Recorded): Promise<void> {
   const signals = public_inputs.map((_, at) => ({ name: `s${at}` }));
   await client.circuits.put(name, { system: verifying_key.protocol as "groth16", verifying_key, signals });
+}
+
+/** Registers a circuit, and completes a task for it with the given proof. */
+async function deliver(name: string, made: Recorded) {
+  const { proof, public_inputs } = made;
+  await register(name, made);
   const { task_id } = await client.tasks.submit(name, { input: {} });
   const lease = await registerAndPull(client, name, [...systemCapabilities]);
   const send = () =>
@@ -75,6 +92,7 @@ test("the table has every curve for each proof system", () => {
 
 describe.each(SAMPLES)("$name", (sample) => {
   const { name, protocol, curve, wasm, zkey, input, public_inputs } = sample;
+  const order = curveNamed(curve)?.Fr.ORDER ?? 0n;
   let added: string;
 
   beforeAll(async () => {
@@ -97,11 +115,22 @@ describe.each(SAMPLES)("$name", (sample) => {
     expect(await client.circuits.verify(forged)).toMatchObject({ valid: false });
   });
 
+  test("`circuits add` refuses a key that lacks a constraint", async () => {
+    const stale = (extension: string): string => join(directory, `${name}-stale.${extension}`);
+    copyFileSync(wasm, stale("wasm"));
+    copyFileSync(zkey, stale("zkey"));
+    writeFileSync(stale("r1cs"), r1cs(public_inputs.length - 1, 1_000));
+    const flags = ["--wasm", stale("wasm"), "--zkey", stale("zkey"), "--unchecked"];
+    await expect(cli("circuits", "add", `${name}-stale`, ...flags)).rejects.toThrow(
+      /constraints?, but .* has 1000/,
+    );
+  });
+
   test("the pool proves a task, and reduces a negative input by the key's order", async () => {
     const [signal, at] = sample.public_input;
     const task = await proveOnPool({ [signal]: -1 });
     expect(task).toMatchObject({ status: "completed", proof: { protocol, curve } });
-    expect(task.public_inputs?.[at]).toBe(String((curveNamed(curve)?.Fr.ORDER ?? 0n) - 1n));
+    expect(task.public_inputs?.[at]).toBe(String(order - 1n));
   });
 
   test("a false statement fails as the input's fault", async () => {
@@ -109,6 +138,18 @@ describe.each(SAMPLES)("$name", (sample) => {
       status: "failed",
       error: expect.stringMatching(/^invalid-input.*Assert Failed/s),
     });
+  });
+
+  test("a witness command gets values in the key's field, and its error doesn't reveal them", async () => {
+    const circuit = `${name}-command`;
+    await register(circuit, sample);
+    const secret = 123456789123456789n;
+    const body = { input: { [sample.private_input]: `-${secret}` }, max_attempts: 1 };
+    const { error } = await client.tasks.wait((await client.tasks.submit(circuit, body)).task_id);
+    const seen = JSON.parse(readFileSync(join(directory, "seen.json"), "utf8"));
+    expect(seen).toEqual({ [sample.private_input]: String(order - secret) });
+    expect(error).toContain("[input]");
+    expect(error).not.toContain(String(order - secret));
   });
 
   test("`troika/snarkjs` proves a sealed input, and a witness", async () => {
@@ -157,3 +198,11 @@ test.each(CIRCUITS.nopub.schemes)(
     expect((await client.tasks.calldata(task_id)).at(-1)).toEqual(scheme.curve === "bn128" ? [] : [0n]);
   },
 );
+
+if (CIRCOM_VECTORS) {
+  const vector = (name: string): string => join(CIRCOM_VECTORS ?? "", "bls12381", name);
+  test("a Groth16 key from snarkjs 0.8 is refused if it has no contribution", async () => {
+    const flags = ["--wasm", vector("invoice.wasm"), "--zkey", vector("invoice.no-contribution.zkey")];
+    await expect(cli("circuits", "add", "forgeable", ...flags)).rejects.toThrow("anyone can forge");
+  });
+}
