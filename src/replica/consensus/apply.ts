@@ -19,8 +19,8 @@ import {
   UnknownCommand,
 } from "../../state-machine/index.ts";
 import type { Store } from "../storage/store.ts";
+import { WorkTimes } from "../work-times.ts";
 import { RecentDigests } from "./recent-digests.ts";
-import { WorkTimes } from "./work-times.ts";
 
 /** How much of the log to read at a time when rebuilding the state. */
 const REPLAY_BYTES = 1024 * 1024;

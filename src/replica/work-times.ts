@@ -3,11 +3,11 @@
  * same values.
  */
 
-import type { Applied } from "../../protocol/rpc.ts";
-import type { StateMachine } from "../../state-machine/index.ts";
-import type { Instant } from "../../state-machine/records.ts";
-import { DURATION_BOUNDS_MS } from "../../state-machine/state/work-history.ts";
-import { Histogram } from "../../telemetry/histogram.ts";
+import type { Applied } from "../protocol/rpc.ts";
+import type { StateMachine } from "../state-machine/index.ts";
+import type { Instant } from "../state-machine/records.ts";
+import { DURATION_BOUNDS_MS } from "../state-machine/state/work-history.ts";
+import { Histogram } from "../telemetry/histogram.ts";
 
 export class WorkTimes {
   /** The time from when a task became eligible to when it was first leased. */
