@@ -27,6 +27,12 @@ function pauseDurationMs(failures: number): number {
  * @param task The record from before the attempt ended.
  */
 export function countFailure(state: State, worker: WorkerRecord, task: TaskRecord): void {
+  // A task that crashes the prover can fail many times during one long proof in another slot.
+  const isRepeat = state.rules >= RULE.sparesProvingWorkers && worker.failed_task === task.task_id;
+  if (isRepeat && state.leasesOf(worker.worker_id).some(({ attempt }) => attempt.phase === "proving")) {
+    state.workers.putSilently(worker);
+    return;
+  }
   const failures = (worker.failures ?? 0) + 1;
   const pauseMs = pauseDurationMs(failures);
   // Only a doubted task extends an existing pause. Otherwise, a steady stream of new failing tasks would

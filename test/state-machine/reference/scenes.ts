@@ -67,6 +67,16 @@ export const SCENES: Readonly<Record<string, (machine: Machine) => readonly Hist
     }
     return undefined;
   },
+  "one task keeps failing while its worker proves another"(machine) {
+    join(machine, "a", 3);
+    for (const taskId of ["long", "crashes"]) add(machine, taskId);
+    for (const leaseId of machine.grant("a", 1)) report(machine, leaseId, "proving");
+    for (const _ of range(12)) {
+      fail(machine, "a", 1, "machine");
+      machine.time += MINUTE;
+    }
+    return undefined;
+  },
   "a busy worker is awaited"(machine) {
     for (const workerId of ["a", "b"]) machine.register(workerId, { slots: 1 });
     machine.submit({ task_id: "long" });

@@ -1,0 +1,36 @@
+/** Tests which failures pause a worker that is busy with a long proof. */
+import { expect, test } from "vitest";
+import { RULE } from "../../src/state-machine/rules.ts";
+import { Machine } from "./machine.ts";
+
+const NOW = RULE.sparesProvingWorkers;
+
+test.each([
+  ["one task during a proof", false, NOW, "proving", 1],
+  ["one task during a proof, before the upgrade is finalized", true, NOW - 1, "proving", 1],
+  ["one task while nothing is being proved", true, NOW, "fetching", 1],
+  ["two tasks during a proof", true, NOW, "proving", 2],
+] as const)("the repeated failures of %s pause the worker: %s", (_, pauses, v, phase, tasks) => {
+  const machine = Object.assign(new Machine(), { v });
+  const abilities = { capabilities: ["phases"], circuits: ["c"], labels: {} };
+  const worker = { worker_id: "w", boot_id: "boot-1", max_concurrent_tasks: 3, ...abilities };
+  machine.apply({ type: "register-worker", worker });
+  machine.submit({ task_id: "long", circuit: "c" });
+  for (const leaseId of machine.grant("w", 1))
+    machine.apply({ type: "start-leases", lease_ids: [leaseId], reports: [{ lease_id: leaseId, phase }] });
+  for (let nth = 0; nth < tasks; nth++) machine.submit({ task_id: `crashes-${nth}`, circuit: "c" });
+  const failure = {
+    worker_id: "w",
+    error_code: "exit-1",
+    message: "",
+    retryable: true,
+    cause: "machine",
+  } as const;
+  for (let round = 0; round < 12; round++) {
+    for (const leaseId of machine.grant("w", 2))
+      machine.apply({ type: "fail-lease", lease_id: leaseId, ...failure });
+    machine.pass(120_000);
+  }
+  expect(machine.task("crashes-0").grants).toBeGreaterThanOrEqual(5);
+  expect(machine.coordinator.workerRecord("w")?.paused_until !== undefined).toBe(pauses);
+});
