@@ -205,6 +205,20 @@ describe.concurrent("looking ahead", () => {
     expect([idle.lines("proof"), third.lines("witness")]).toEqual([[second], []]);
   });
 
+  test("two pools share a short queue evenly", async (context) => {
+    const shop = await open(context);
+    const pools = [await shop.pool({}), await shop.pool({})];
+    const taskIds = [await shop.submit(), await shop.submit(), await shop.submit(), await shop.submit()];
+    const count = () => pools.flatMap((pool) => pool.lines("proof")).length;
+    for (const started of [2, 4]) {
+      await eventually("both pools are proving", () => count() === started);
+      const running = pools.map((pool) => [pool, pool.lines("proof").at(-1)] as const);
+      for (const [pool, taskId] of running) pool.touch(`proof-${taskId}`);
+    }
+    for (const taskId of taskIds) await shop.ended(taskId);
+    expect(pools.map((pool) => pool.lines("proof").length)).toEqual([2, 2]);
+  });
+
   test("an urgent task goes ahead of a waiting witness", async (context) => {
     const shop = await open(context);
     const pool = await shop.pool({});

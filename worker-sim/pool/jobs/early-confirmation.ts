@@ -22,7 +22,6 @@ export interface EarlyConfirmationOptions {
   readonly progress: Progress;
   /** The jobs that hold a proving slot. */
   readonly inSlot: ReadonlySet<Job>;
-  readonly freeSlots: () => number;
   /** Sends a heartbeat now. */
   readonly report: () => void;
   readonly signal: AbortSignal;
@@ -32,7 +31,8 @@ export class EarlyConfirmation {
   /** The duration of the last successful heartbeat. */
   roundTripMs = 0;
   readonly #options: EarlyConfirmationOptions;
-  #asking = new Set<Job>();
+  /** The jobs that we ask permission for, and until when. */
+  readonly #asking = new Map<Job, number>();
   #timer: NodeJS.Timeout | undefined;
 
   constructor(options: EarlyConfirmationOptions) {
@@ -58,27 +58,36 @@ export class EarlyConfirmation {
     const { jobs, inSlot, report } = this.#options;
     const now = performance.now();
     const leadMs = Math.min(LEAD_MS.min + 2 * this.roundTripMs, LEAD_MS.max);
-    const before = this.#asking;
+    let hasChanged = this.#dropExpired(now);
+    const ends = this.#expectedEnds().filter((endsAt) => now < endsAt + OVERRUN_MS);
     const taken = new Set(inSlot);
-    // A job keeps its permission while it takes over a slot.
-    const asking = new Set([...before].filter((job) => job.state === "waiting" && inSlot.has(job)));
-    let reviewAt = Infinity;
-    for (const endsAt of this.#expectedEnds()) {
-      const [from, to] = [endsAt - leadMs, endsAt + OVERRUN_MS];
-      if (now < to) reviewAt = Math.min(reviewAt, now < from ? from : to);
-      const next = from <= now && now < to ? jobs.next(1, taken) : undefined;
-      if (next === undefined) continue;
+    for (const endsAt of ends) {
+      const next = now >= endsAt - leadMs ? jobs.next(1, taken) : undefined;
+      if (next === undefined) break;
       taken.add(next);
-      if (before.has(next) || this.#gainsTime(next, Math.max(endsAt, now))) asking.add(next);
+      if (this.#asking.has(next) || !this.#gainsTime(next, Math.max(endsAt, now))) continue;
+      this.#asking.set(next, endsAt + OVERRUN_MS);
+      hasChanged = true;
     }
-    // So does a job that is about to get a slot that has just become free.
-    const first = jobs.next(1, inSlot);
-    if (first !== undefined && before.has(first) && this.#options.freeSlots() > 0) asking.add(first);
-    this.#asking = asking;
-    const changed = [...asking.symmetricDifference(before)];
-    if (changed.some((job) => job.state === "waiting" && !job.abort.signal.aborted)) report();
+    if (hasChanged) report();
+    const times = [...ends.map((endsAt) => endsAt - leadMs), ...this.#asking.values()];
+    const reviewAt = Math.min(...times.filter((at) => at > now));
     clearTimeout(this.#timer);
     if (reviewAt < Infinity) this.#timer = setTimeout(() => this.#review(), reviewAt - now).unref();
+  }
+
+  /**
+   * Forgets the jobs that have started, or should have. Returns whether the cluster must learn that one is
+   * waiting again. That can happen even if it has got its slot, because another pool may be using the GPU.
+   */
+  #dropExpired(now: number): boolean {
+    let hasExpired = false;
+    for (const [job, until] of this.#asking) {
+      const isWaiting = job.state === "waiting" && !job.abort.signal.aborted;
+      if (!isWaiting || now >= until) this.#asking.delete(job);
+      hasExpired ||= isWaiting && now >= until;
+    }
+    return hasExpired;
   }
 
   /** Returns when each short proof that is running should end, the earliest first. */
