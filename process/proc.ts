@@ -1,10 +1,10 @@
 /** Reads process information from /proc. Outside Linux, these lookups return empty results. */
 import { createHash } from "node:crypto";
-import { readdirSync, readFileSync, readlinkSync } from "node:fs";
+import { readdirSync, readFileSync, readlinkSync, writeFileSync } from "node:fs";
 import { hostname } from "node:os";
 
 /**
- * Runs a read from /proc. Returns undefined outside Linux, or if the process has exited or belongs to another
+ * Runs an access to /proc. Returns undefined outside Linux, or if the process has exited or belongs to another
  * user.
  */
 function onLinux<Value>(read: () => Value): Value | undefined {
@@ -31,6 +31,16 @@ export function otherThreadIds(): readonly number[] {
 /** Returns a process's command-line arguments or environment variables. */
 export function readProcList(pid: number, file: "cmdline" | "environ"): readonly string[] {
   return onLinux(() => readFileSync(`/proc/${pid}/${file}`, "utf8"))?.split("\0") ?? [];
+}
+
+/** Returns the text of proc_pid_status(5), which the kernel produces without blocking. */
+export function statusOf(pid: number): string {
+  return onLinux(() => readFileSync(`/proc/${pid}/status`, "utf8")) ?? "";
+}
+
+/** Makes the kernel forget a process's peak memory. See proc_pid_clear_refs(5). */
+export function resetPeakMemory(pid: number): void {
+  onLinux(() => writeFileSync(`/proc/${pid}/clear_refs`, "5"));
 }
 
 export interface ProcessStat {

@@ -1,6 +1,7 @@
 /** Measures the total memory of a program's processes by sampling /proc. This works only on Linux. */
-import { readFile, writeFile } from "node:fs/promises";
+import { readFile } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
+import { statusOf } from "../../process/proc.ts";
 
 const FIRST_DELAY_MS = 10;
 const DELAY_MS_MAX = 250;
@@ -13,12 +14,8 @@ const DELAY_PER_SAMPLE_TIME = 10;
 /** If one process accounts for this fraction of the total, double-counting shared pages is negligible. */
 const DOMINANT_SHARE = 0.95;
 
-/**
- * Reads a /proc file, and returns a function that looks up its fields in bytes. Every field is 0 if the
- * process has exited.
- */
-async function bytesOf(pid: number, file: "status" | "smaps_rollup"): Promise<(field: string) => number> {
-  const text = await readFile(`/proc/${pid}/${file}`, "utf8").catch(() => "");
+/** Returns a function that looks up the fields of a /proc file in bytes. A missing field is 0. */
+function fieldsOf(text: string): (field: string) => number {
   return (field) => 1_024 * Number(new RegExp(`^${field}:\\s*(\\d+) kB`, "m").exec(text)?.[1] ?? 0);
 }
 
@@ -48,19 +45,15 @@ export class MemoryMeter {
    */
   async sample(): Promise<{ readonly now: number; readonly peak: number }> {
     const pids = this.#processes();
-    const states = await Promise.all(pids.map((pid) => bytesOf(pid, "status")));
+    const states = pids.map((pid) => fieldsOf(statusOf(pid)));
     const resident = states.map((field) => field("VmRSS"));
     let now = sum(resident);
     if (Math.max(0, ...resident) < DOMINANT_SHARE * now) {
-      const shares = await Promise.all(pids.map((pid) => bytesOf(pid, "smaps_rollup")));
+      const read = (pid: number) => readFile(`/proc/${pid}/smaps_rollup`, "utf8").catch(() => "");
+      const shares = (await Promise.all(pids.map(read))).map(fieldsOf);
       now = sum(shares.map((field, nth) => field("Pss") || (resident[nth] ?? 0)));
     }
     return { now, peak: Math.max(now, ...states.map((field) => field("VmHWM"))) };
-  }
-
-  /** Makes the kernel forget the peaks of earlier jobs. See proc_pid_clear_refs(5). */
-  async reset(): Promise<void> {
-    await Promise.allSettled(this.#processes().map((pid) => writeFile(`/proc/${pid}/clear_refs`, "5")));
   }
 
   /**
