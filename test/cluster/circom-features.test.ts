@@ -6,7 +6,7 @@ import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from "vitest";
-import * as dropIn from "../../drop-in/snarkjs.ts";
+import { fflonk, groth16, plonk } from "../../drop-in/snarkjs.ts";
 import type { Client, ContractArgument } from "../../src/client/index.ts";
 import { curveNamed, curves } from "../../src/proofs/curves/index.ts";
 import { readSignals } from "../../src/proofs/inputs/signal-input.ts";
@@ -154,7 +154,7 @@ describe.each(SAMPLES)("$name", (sample) => {
 
   test("`troika/snarkjs` proves a sealed input, and a witness", async () => {
     vi.stubEnv("TROIKA_URL", cluster.url).stubEnv("TROIKA_SEAL", recipient);
-    const { fullProve, prove } = dropIn[protocol];
+    const { fullProve, prove } = { groth16, plonk, fflonk }[protocol];
     const calculator = await loadCalculator(readFileSync(wasm));
     const data = (await calculator?.calculate(readSignals(input, "input"))) ?? new Uint8Array();
     for (const made of [await fullProve(input, wasm, zkey), await prove(zkey, { type: "mem", data })]) {

@@ -53,6 +53,7 @@ export const SLOWEST: readonly string[] = [
   "test/upgrade/upgrade.test.ts",
   "test/proofs/batch.test.ts",
   "test/state-machine/old-logs.test.ts",
+  "test/cluster/circom-features.test.ts",
 ];
 
 export class SlowestFirst extends BaseSequencer {
