@@ -42,8 +42,8 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard", () => {
     return (await client.workers.pull(circuit, { boot_id: "b", max: 1, wait: 10 }))[0]?.lease_id ?? "";
   }
 
-  async function fail(circuit: string, error_code: string, retryable = false): Promise<void> {
-    const failure = { worker_id: circuit, error_code, message: "it broke", retryable };
+  async function fail(circuit: string, code: string, retryable = false): Promise<void> {
+    const failure = { worker_id: circuit, error_code: code, message: "it broke", retryable };
     await client.workers.fail(await pull(circuit), failure);
   }
 

@@ -2,8 +2,7 @@
  * Checks that the dashboard's data and actions depend on the token's role, and that the token is sent only in
  * the Authorization header.
  */
-import { hash } from "node:crypto";
-import { createHash } from "node:crypto";
+import { createHash, hash } from "node:crypto";
 import type { Request } from "playwright-core";
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { createClient } from "../../src/client/index.ts";

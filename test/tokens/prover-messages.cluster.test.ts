@@ -1,8 +1,9 @@
 /** Tests that a prover's message, which may quote the input, reaches only the task's owner and operators. */
-import { withVisibleErrors } from "../../src/state-machine/queries/prover-messages.ts";
-import type { TaskRecord } from "../../src/state-machine/records.ts";
+
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { createClient } from "../../src/client/index.ts";
+import { withVisibleErrors } from "../../src/state-machine/queries/prover-messages.ts";
+import type { TaskRecord } from "../../src/state-machine/records.ts";
 import { type Cluster, eventually, ready, startCluster } from "../cluster/harness.ts";
 import { tokenEntryOf } from "../support/tokens.ts";
 

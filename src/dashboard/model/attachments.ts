@@ -54,17 +54,18 @@ export async function withChosen(
   circuit: RegisteredCircuit,
 ): Promise<readonly Attachment[]> {
   const readable = await Promise.all(attachments.map(({ file }) => isReadable(file)));
-  return chosen.reduce((all, file) => {
+  const all = [...attachments];
+  for (const file of chosen) {
     const at = attachments.findIndex(
       ({ file: old }, nth) =>
         old.name === file.name &&
         (!readable[nth] || (old.lastModified === file.lastModified && old.size === file.size)),
     );
     const name = attachments[at]?.name;
-    return name === undefined
-      ? [...all, { name: nameFor(file, circuit, all), file }]
-      : all.with(at, { name, file });
-  }, attachments);
+    if (name === undefined) all.push({ name: nameFor(file, circuit, all), file });
+    else all[at] = { name, file };
+  }
+  return all;
 }
 
 /** Returns the extension that the prover sees. Some provers use it to detect the format. */

@@ -1,9 +1,9 @@
 /** Lists a caller's files, along with the holds, tasks and circuits that keep each one alive. */
 
-import type { TaskRecord } from "../records.ts";
 import { circuitsWith, managedBy } from "../file-access.ts";
 import { type FileRecord, type FileView, partLength } from "../file-records.ts";
 import { type Caller, mayUseCircuit } from "../owners.ts";
+import type { TaskRecord } from "../records.ts";
 import { CIRCUITS, resultOf } from "../state/file-registry.ts";
 import type { State } from "../state/state.ts";
 import type { FilesQuery, QueryResults } from "../views.ts";

@@ -31,13 +31,13 @@ export function UsedBy({
   const more = shown.length === 0 ? plural(others, "task") : `and ${count(others)} more`;
   return (
     <>
-      {shown.map((task_id, nth) => (
-        <div key={task_id}>
+      {shown.map((taskId, nth) => (
+        <div key={taskId}>
           Task{" "}
           <TaskLink
             of={{
-              task_id,
-              name: nth === 0 ? task_name : named?.find((task) => task.task_id === task_id)?.name,
+              task_id: taskId,
+              name: nth === 0 ? task_name : named?.find((task) => task.task_id === taskId)?.name,
             }}
           />
         </div>
