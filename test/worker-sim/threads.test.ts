@@ -16,7 +16,7 @@ import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
 import { startThreads } from "../../worker-sim/prover/dispatch/threads.ts";
 import { proveNatively } from "../../worker-sim/prover/rapidsnark.ts";
 import { createProver } from "../../worker-sim/prover/thread-prover.ts";
-import { CIRCUITS, circuitFiles, recorded, SCHEMES } from "../circuits/index.ts";
+import { CIRCUITS, circuitFiles, recorded } from "../circuits/index.ts";
 import { eventually } from "../support/eventually.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "troika-threads-"));
