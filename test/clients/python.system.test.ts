@@ -411,6 +411,31 @@ asyncio.run(main())`);
     expect(printed).toBe("False True\nTrue True\n");
   });
 
+  test("a batch's options and its items' add up, and a conflict submits nothing", async () => {
+    const printed = await python(`
+left, right = client.batch("idle", [{"side": "left"}, {"side": "right"}])
+shared = {"tags": ["ann"], "requires": {"gpu": "yes"}, "files": {"a": b"a"}, "after": {"left": left}, "priority": 5}
+own = {"tags": ["big", "ann"], "requires": {"size": "l"}, "files": {"b": b"b"}, "after": {"right": right}, "priority": 5}
+items = [troika.Request({"merged": 1}, **own), troika.Request({"merged": 2}, **dict.fromkeys(own))]
+for task in client.batch("idle", items, **shared):
+    found = task.get()
+    print(*(",".join(sorted(found[name])) for name in ("tags", "requires", "files", "after")), found["priority"])
+for name, first, second in ("priority", 1, 2), ("after", [left], [right]), ("files", {"a": b"a"}, {"a": b"b"}):
+    try:
+        client.batch("idle", [{"n": 0}, troika.Request({}, **{name: second})], tags=["conflict"], **{name: first})
+    except ValueError as error:
+        print(str(error).partition(" for ")[2])
+print(len(list(client.list(tag="conflict"))))`);
+    expect(printed.trim().split("\n")).toEqual([
+      "ann,big gpu,size a,b left,right 5",
+      "ann gpu a left 5",
+      "priority; remove one of them",
+      "after.part-000; give the parents different names in a dict",
+      "files.a; remove one of them",
+      "0",
+    ]);
+  });
+
   test("the sync and async clients have the same methods and arguments, and the package's help is short", async () => {
     const printed = await python(`
 import inspect, pydoc

@@ -165,7 +165,7 @@ class AsyncClient(BaseClient):
     async def batch(
         self, circuit: str, inputs: Iterable[Mapping[str, Any] | Request], **options: Unpack[Options]
     ) -> builtins.list[AsyncTask]:
-        """Submits any number of tasks. The options apply to all of them, unless a `Request` overrides them.
+        """Submits any number of tasks. The options apply to all of them, and a `Request` can add its own.
 
         Raises:
             BatchError: Some items weren't accepted. The rest were submitted successfully.

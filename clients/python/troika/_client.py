@@ -140,7 +140,7 @@ class Client(BaseClient):
     def batch(
         self, circuit: str, inputs: Iterable[Mapping[str, Any] | Request], **options: Unpack[Options]
     ) -> builtins.list[Task]:
-        """Submits any number of tasks. The options apply to all of them, unless a `Request` overrides them.
+        """Submits any number of tasks. The options apply to all of them, and a `Request` can add its own.
 
         Raises:
             BatchError: Some items weren't accepted. The rest were submitted successfully.

@@ -1,4 +1,4 @@
-//! Tests that a value which JSON can't represent fails its call before anything is sent.
+//! Tests that a value which JSON can't represent, or which would replace another, fails its call before anything is sent.
 #![cfg(feature = "client")]
 
 use std::collections::BTreeMap;
@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 use serde_json::Value;
-use troika::{Client, Config, Request};
+use troika::{Client, Config, File, Filter, Request};
 
 #[derive(Serialize)]
 enum Rate {
@@ -60,5 +60,33 @@ async fn none_and_finite_numbers_are_sent() -> Result<(), Box<dyn Error>> {
     let client = Client::new(Config { urls, retry_for: Duration::ZERO, ..Config::default() })?;
     let error = client.submit("loans", Request::new(&loan(Rate::Fixed(1.5)))).await.err();
     assert_eq!(error.as_ref().and_then(troika::Error::code), Some("unreachable"));
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_second_value_never_replaces_the_first() -> Result<(), Box<dyn Error>> {
+    let urls = vec![format!("http://{}", TcpListener::bind("127.0.0.1:0")?.local_addr()?)];
+    let client = Client::new(Config { urls, retry_for: Duration::ZERO, ..Config::default() })?;
+    let first = || Request::default().after("left", "1").requires("gpu", "yes").expect(&[1]).sealed("key", "a");
+    let with_file = || Request::default().file_bytes("data", "a");
+    for (request, what) in [
+        (first().after("left", "2"), "the parent left"),
+        (first().requires("gpu", "no"), "the label gpu"),
+        (first().expect(&[2]), "expect"),
+        (first().sealed("key", "b"), "sealed"),
+        (with_file().file_bytes("data", "b"), "the file data"),
+        (with_file().remote_file("data", File::default()), "the file data"),
+    ] {
+        let message = client.submit("loans", request).await.err().ok_or("the call succeeded")?.to_string();
+        assert!(message.starts_with(&format!("{what} is given twice")), "{message}");
+    }
+    let error = client.page(&Filter::default().tag("ann").tag("bob")).await.err();
+    assert_eq!(error.as_ref().and_then(troika::Error::code), Some("invalid-request"));
+
+    let same = first().after("left", "1").requires("gpu", "yes").expect(&[1]).priority(1).priority(2);
+    let filter = Filter::default().tag("ann").tag("ann").status("failed").status("expired");
+    for error in [client.submit("loans", same).await.err(), client.page(&filter).await.err()] {
+        assert_eq!(error.as_ref().and_then(troika::Error::code), Some("unreachable"));
+    }
     Ok(())
 }

@@ -12,6 +12,9 @@ use super::{File, finite};
 
 /// A task to submit. Unset options use the cluster's defaults.
 ///
+/// The submission fails if you attach two files with one name, or give two different values for a parent, a label,
+/// `expect` or `sealed`.
+///
 /// This doesn't implement `Debug`, because the input may be private. Clone it if you need to submit it again.
 ///
 /// ```
@@ -28,7 +31,7 @@ pub struct Request {
     after: BTreeMap<String, String>,
     requires: BTreeMap<String, String>,
     tags: Vec<String>,
-    /// The first serialization error, which is reported when the request is submitted.
+    /// The first mistake, which is reported when the request is submitted.
     pub(super) error: Option<String>,
 }
 
@@ -48,52 +51,53 @@ impl Request {
     }
 
     /// Attaches a local file, which is uploaded when you submit the task.
-    pub fn file(mut self, name: impl Into<String>, path: impl Into<PathBuf>) -> Self {
-        self.sources.insert(name.into(), Source::Path(path.into()));
-        self
+    pub fn file(self, name: impl Into<String>, path: impl Into<PathBuf>) -> Self {
+        self.attach(name.into(), Source::Path(path.into()))
     }
 
     /// Attaches a file from memory, which is uploaded when you submit the task. It is never written to the local disk.
-    pub fn file_bytes(mut self, name: impl Into<String>, content: impl Into<Vec<u8>>) -> Self {
-        self.sources.insert(name.into(), Source::Memory(content.into().into()));
-        self
+    pub fn file_bytes(self, name: impl Into<String>, content: impl Into<Vec<u8>>) -> Self {
+        self.attach(name.into(), Source::Memory(content.into().into()))
     }
 
     /// Sets the extension that the prover sees for an attached file, such as `.json`. By default, a local file keeps
     /// its own extension, and a file from memory has none.
     pub fn extension(mut self, name: impl Into<String>, extension: impl Into<String>) -> Self {
-        self.extensions.insert(name.into(), extension.into());
-        self
+        let name = name.into();
+        let differs = replaces(&mut self.extensions, &name, extension.into());
+        self.refuse_if(differs, &format!("the extension of {name}"))
     }
 
     /// Attaches a file that is already in the cluster, or is available at a URL.
     pub fn remote_file(mut self, name: impl Into<String>, file: File) -> Self {
-        self.files.insert(name.into(), file);
-        self
+        let name = name.into();
+        let is_repeated = self.sources.contains_key(&name) | self.files.insert(name.clone(), file).is_some();
+        self.refuse_if(is_repeated, &format!("the file {name}"))
     }
 
     /// Adds a parent task that must complete first. The prover receives its result as a file with this name.
     pub fn after(mut self, name: impl Into<String>, task_id: impl Into<String>) -> Self {
-        self.after.insert(name.into(), task_id.into());
-        self
+        let name = name.into();
+        let differs = replaces(&mut self.after, &name, task_id.into());
+        self.refuse_if(differs, &format!("the parent {name}"))
     }
 
     /// Specifies the public signals or program output that the proof must have.
     pub fn expect(self, values: &(impl Serialize + ?Sized)) -> Self {
-        self.set("expect", values)
+        self.set_once("expect", values)
     }
 
     /// Attaches the task's full input, which you have encrypted with age and ASCII-armored. Put only public signals in
     /// the regular input.
     pub fn sealed(self, recipient: &str, envelope: &str) -> Self {
-        self.set("sealed", &BTreeMap::from([("recipient", recipient), ("envelope", envelope)]))
+        self.set_once("sealed", &BTreeMap::from([("recipient", recipient), ("envelope", envelope)]))
     }
 
     /// Like [`Request::sealed`], but with a fingerprint, which lets the cluster recognize a task that you have sealed
     /// again.
     pub fn sealed_with_fingerprint(self, recipient: &str, envelope: &str, fingerprint: &str) -> Self {
         let fields = [("recipient", recipient), ("envelope", envelope), ("fingerprint", fingerprint)];
-        self.set("sealed", &BTreeMap::from(fields))
+        self.set_once("sealed", &BTreeMap::from(fields))
     }
 
     /// Sets a display name, which is shown in task lists.
@@ -124,8 +128,9 @@ impl Request {
 
     /// Adds a label that the worker must have.
     pub fn requires(mut self, label: impl Into<String>, value: impl Into<String>) -> Self {
-        self.requires.insert(label.into(), value.into());
-        self
+        let label = label.into();
+        let differs = replaces(&mut self.requires, &label, value.into());
+        self.refuse_if(differs, &format!("the label {label}"))
     }
 
     /// Keeps the task from being assigned until this delay has passed.
@@ -136,6 +141,25 @@ impl Request {
     /// Sets when the task expires, as an RFC 3339 timestamp such as `2030-01-31T12:00:00Z`.
     pub fn deadline(self, time: &str) -> Self {
         self.set("deadline", time)
+    }
+
+    fn attach(mut self, name: String, source: Source) -> Self {
+        let is_repeated = self.files.contains_key(&name) | self.sources.insert(name.clone(), source).is_some();
+        self.refuse_if(is_repeated, &format!("the file {name}"))
+    }
+
+    fn set_once(mut self, field: &'static str, value: &(impl Serialize + ?Sized)) -> Self {
+        let earlier = self.fields.remove(field);
+        let request = self.set(field, value);
+        let differs = earlier.zip(request.fields.get(field)).is_some_and(|(earlier, new)| earlier.get() != new.get());
+        request.refuse_if(differs, field)
+    }
+
+    fn refuse_if(mut self, is_repeated: bool, what: &str) -> Self {
+        if is_repeated {
+            self.error.get_or_insert_with(|| format!("{what} is given twice, and one of them would be lost"));
+        }
+        self
     }
 
     pub(super) fn set(mut self, field: &'static str, value: &(impl Serialize + ?Sized)) -> Self {
@@ -167,4 +191,9 @@ impl Request {
         }
         serde_json::to_vec(&self.fields)
     }
+}
+
+/// Inserts an entry, and reports whether it has replaced a different value.
+fn replaces(entries: &mut BTreeMap<String, String>, name: &str, value: String) -> bool {
+    entries.insert(name.into(), value.clone()).is_some_and(|earlier| earlier != value)
 }
