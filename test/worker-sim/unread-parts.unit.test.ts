@@ -4,7 +4,7 @@ import type { Command } from "../../worker-sim/commands/provers-file.ts";
 import type { ProofJob } from "../../worker-sim/contract/proof-job.ts";
 import { runPool } from "../../worker-sim/pool/library.ts";
 import { registeredCircuit } from "../../worker-sim/prover/downloads/registered-circuit.ts";
-import { BUILT_IN_READER, requireAllRead } from "../../worker-sim/prover/unread-parts.ts";
+import { BUILT_IN_READER, requireAllRead } from "../../worker-sim/prover/downloads/unread-parts.ts";
 
 const circuitOf = (system: string, more = {}) =>
   registeredCircuit.parse({ source: "registered", name: "c", vk_hash: "", system, ...more });

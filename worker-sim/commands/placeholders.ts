@@ -6,7 +6,7 @@ import { hasResultFile } from "../../src/proofs/systems/catalog.ts";
 import type { ProofJob } from "../contract/proof-job.ts";
 import { ProverError } from "../failures/prover-error.ts";
 import type { RegisteredCircuit } from "../prover/downloads/registered-circuit.ts";
-import { requireAllRead } from "../prover/unread-parts.ts";
+import { requireAllRead } from "../prover/downloads/unread-parts.ts";
 import type { Command } from "./provers-file.ts";
 
 const PLACEHOLDER = /\{((?:file:)?[a-z][a-z0-9_-]*)\}/g;

@@ -5,9 +5,8 @@ import * as z from "zod";
 import { InvalidField } from "../../inputs/invalid-field.ts";
 import { Malformed } from "../../verification/malformed.ts";
 import { inOneStep } from "../../verification/steps.ts";
-import { commonFields, inputObject } from "../fields.ts";
+import { commonFields, inputObject, refuseWrappedRequest } from "../fields.ts";
 import type { ProofSystem } from "../system.ts";
-import { refuseWrappedRequest } from "../zkvm/public-values.ts";
 
 const definition = z.strictObject({ system: z.literal("external"), ...commonFields });
 /** A reference to the result file. The state machine checks that the prover uploaded it. */

@@ -4,9 +4,7 @@
 import { sha256 } from "@noble/hashes/sha2.js";
 import { bytesToHex } from "@noble/hashes/utils.js";
 import * as z from "zod";
-import { isObject } from "../../../util/objects.ts";
 import { readBytes } from "../../encoding/bytes.ts";
-import { InvalidField } from "../../inputs/invalid-field.ts";
 import { StatementMismatch } from "../../verification/malformed.ts";
 import type { PublicValuesCondition } from "../system.ts";
 
@@ -16,8 +14,6 @@ export const PUBLIC_VALUES_BYTES_MAX = 256_000;
  * takes only 32 bytes.
  */
 const PREFIX_BYTES_MAX = 4_096;
-
-const CONDITIONS = ["sha256", "prefix", "equals"];
 
 const hexadecimal = (max: number) =>
   z
@@ -49,21 +45,6 @@ export const expectedPublicValues = z.union(
       `prefix (0x and at most ${PREFIX_BYTES_MAX} bytes) and equals (0x and at most ${PUBLIC_VALUES_BYTES_MAX} bytes)`,
   },
 );
-
-/**
- * Throws `InvalidField` if an input is really a whole request, as when it is passed to a client that adds the
- * `input` wrapper itself. Its `expect` would reach the prover as data, and nothing would check it.
- */
-export function refuseWrappedRequest(input: unknown): void {
-  const { expect, input: inner } = Object(input);
-  const conditions = isObject(expect) ? Object.keys(expect) : [];
-  const isCondition = conditions.length > 0 && conditions.every((name) => CONDITIONS.includes(name));
-  if (isCondition && (isObject(inner) || Object.keys(Object(input)).length === 1))
-    throw new InvalidField(
-      "input.expect",
-      "would be passed to the prover instead of being checked; pass expect as an option, beside the input",
-    );
-}
 
 /**
  * Converts `expect` to its stored form. `equals` is replaced by its hash, so a pending task doesn't have to

@@ -8,7 +8,7 @@ import { difference } from "../../verification/expected.ts";
 import { Malformed } from "../../verification/malformed.ts";
 import type { Narrowing } from "../../verification/narrowing.ts";
 import { inOneStep, type Steps } from "../../verification/steps.ts";
-import { INPUT_BYTES_MAX, inputFile, inputObject } from "../fields.ts";
+import { INPUT_BYTES_MAX, inputFile, inputObject, refuseWrappedRequest } from "../fields.ts";
 import type {
   Accepted,
   Findings,
@@ -17,7 +17,7 @@ import type {
   RegisteredStatement,
   TaskRequest,
 } from "../system.ts";
-import { conditionOf, expectedPublicValues, refuseWrappedRequest } from "./public-values.ts";
+import { conditionOf, expectedPublicValues } from "./public-values.ts";
 import type { WrapVersion } from "./wrap.ts";
 
 /** A 32-byte program or image ID, written as "0x" followed by 64 hex digits. */

@@ -1,9 +1,9 @@
 /** Keeps a task from completing with a part unread, which would prove something other than what was asked. */
-import { rootOf } from "../../src/proofs/inputs/signal-input.ts";
-import { factsOf } from "../../src/proofs/systems/catalog.ts";
-import type { ProofJob } from "../contract/proof-job.ts";
-import { invalidInput, ProverError } from "../failures/prover-error.ts";
-import type { RegisteredCircuit } from "./downloads/registered-circuit.ts";
+import { rootOf } from "../../../src/proofs/inputs/signal-input.ts";
+import { factsOf } from "../../../src/proofs/systems/catalog.ts";
+import type { ProofJob } from "../../contract/proof-job.ts";
+import { invalidInput, ProverError } from "../../failures/prover-error.ts";
+import type { RegisteredCircuit } from "./registered-circuit.ts";
 
 /** What a prover reads of a task. */
 export interface Reader {
