@@ -63,8 +63,8 @@ export const install: readonly Mutation[] = [
     id: "node-of-one-user",
     fault: "the units name a Node that no service can run",
     file: "cli/install/machine.ts",
-    before: "closedNode !== undefined && !FETCHED_NODE.test(execPath)",
-    after: "false",
+    before: "if (closedNode !== undefined)",
+    after: "if (false)",
     killer: test(
       REFUSALS,
       "the installer gives a helpful error if it isn't root, systemd is missing, or Node is installed per user",
