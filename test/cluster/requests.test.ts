@@ -401,7 +401,8 @@ describe("a sealed task", () => {
   ])(
     "is rejected if its cleartext input contains anything but public signals (%s)",
     async (circuit, input, name) => {
-      const { sealed } = await seal(circuit, { input }, { recipient: key.recipient });
+      // The client would refuse the original, so send a copy to the router.
+      const { sealed } = structuredClone(await seal(circuit, { input }, { recipient: key.recipient }));
       await expect(client.tasks.submit(circuit, { input, sealed })).rejects.toThrow(
         `input.${name} is not a public signal`,
       );
