@@ -166,10 +166,12 @@ describe.concurrent("looking ahead", () => {
     const shop = await open(context);
     const pool = await shop.pool({ ...WITNESS, ...CHECK }, ["proof"]);
     const [first, second] = [await shop.submit(), await shop.submit()];
+    await reached(pool, "witness", first);
     await shop.prefetched(second);
     expect(pool.lines("witness")).toEqual([first]);
     pool.touch("witness-all");
     await reached(pool, "proof", second);
+    await reached(pool, "check", first);
     await sleep(1_000);
     expect(pool.lines("check")).toEqual([first]);
     pool.touch("check-all");
