@@ -5,8 +5,9 @@
  *
  * The prover is a stand-in that takes a fixed time and no CPU (provers/stand-in.ts). Everything else is real:
  * the pool calculates each witness with the circuit's wasm, and the cluster verifies each proof. Every run
- * starts a fresh pool, and ignores its first tasks, during which it recompiles the calculator. `--against` also
- * measures the pool of another commit, in turns with this one and on this checkout's cluster.
+ * starts a fresh pool, and ignores its first tasks. The rest still use the original calculator, at least at
+ * first. `--against` also measures the pool of another commit, in turns with this one and on this
+ * checkout's cluster.
  *
  * The first run builds the circuits, which takes a few minutes.
  */
@@ -30,7 +31,7 @@ import { sha256Job } from "./provers/sha256.ts";
 
 /** The short case measures more than ten seconds, so that it includes a periodic heartbeat. */
 const CASES = [
-  { name: "50 ms proofs", proof_ms: 50, warm_up: 60, measured: 240, job: () => poseidonJob(8, "groth16") },
+  { name: "50 ms proofs", proof_ms: 50, warm_up: 60, measured: 240, job: () => poseidonJob(24, "groth16") },
   { name: "2 s proofs of SHA-256", proof_ms: 2_000, warm_up: 3, measured: 5, job: () => sha256Job(8) },
 ];
 const ROUND_TRIPS_MS = [0, 80];
@@ -49,11 +50,21 @@ const cluster = await startCluster();
 const client = createClient({ url: cluster.url });
 let submitted = 0;
 
-/** Registers the circuit, and makes the proof that the stand-in returns for all of its tasks. */
+/** Registers the circuit, times its witness, and makes the proof that the stand-in returns for all tasks. */
 async function prepare(job: ThreadJob): Promise<void> {
   await addCircuit({ url: cluster.url, token: undefined }, job.circuit, { ...job.files, unchecked: true });
   const threads = startThreads(1);
-  const proved = await threads.run(job).finally(threads.close);
+  const proved = await threads.run(job);
+  const witnessMs: number[] = [];
+  while (witnessMs.length < 5) {
+    const beganMs = performance.now();
+    await threads.run({ ...job, witness_file: join(directory, "witness") });
+    witnessMs.push(performance.now() - beganMs);
+  }
+  await threads.close();
+  console.log(
+    lineOf({ name: `a witness of ${job.circuit}`, unit: "ms", better: "lower", samples: witnessMs }),
+  );
   if (proved.type !== "proved") throw new Error(`${job.circuit} has no proof`);
   writeFileSync(RESPONSE, JSON.stringify({ proof: proved.proof, public: proved.public_inputs }));
 }
