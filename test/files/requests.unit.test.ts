@@ -76,6 +76,30 @@ async function settled<Value>(work: Promise<Value>): Promise<Value> {
   return work;
 }
 
+test.for<[number, string, number]>([
+  [509, "BandwidthLimitExceeded", 5],
+  [520, "", 5],
+  [524, "", 5],
+  [409, "OperationAborted", 5],
+  [501, "NotImplemented", 1],
+  [404, "NoSuchBucket", 1],
+])("a request that S3 answers with %d %s is sent %d times", async ([status, code, times]) => {
+  const respond = vi.fn(async () => new Response(`<Code>${code}</Code>`, { status }));
+  await expect(settled(s3With(respond).list("files/"))).rejects.toThrow(`${status}`);
+  expect(respond).toHaveBeenCalledTimes(times);
+});
+
+test.for<[number, number]>([
+  [10_054, 5],
+  [10_999, 5],
+  [10_006, 1],
+  [10_039, 1],
+])("a request that R2 answers with the code %d is sent %d times", async ([code, times]) => {
+  const list = vi.fn(() => Promise.reject(new Error(`list: it failed (${code})`)));
+  await expect(settled(r2Store({ list } as unknown as Bucket).list("files/"))).rejects.toThrow(`${code}`);
+  expect(list).toHaveBeenCalledTimes(times);
+});
+
 describe.for(Object.entries(STORES))("the %s store", ([, storeWith]) => {
   test("ends a response that stalls", async () => {
     await expect(settled(storeWith(() => "stalls").list("files/"))).rejects.toThrow("no response within");
