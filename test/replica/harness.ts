@@ -8,6 +8,7 @@
  * These tests can't show that workerd behaves as platform.ts assumes, that real storage is durable, or what
  * anything costs. The tests in test/cluster run on real workerd.
  */
+
 import { vi } from "vitest";
 import type { LogEntry, PeerMessage } from "../../src/protocol/codec.ts";
 import type { Declined, Fault, Pull, ReplicaResponse } from "../../src/protocol/rpc.ts";
@@ -17,6 +18,7 @@ import { Replica } from "../../src/replica/replica.ts";
 import type { Command } from "../../src/state-machine/commands.ts";
 import { RULES_VERSION } from "../../src/state-machine/rules.ts";
 import { Random } from "../raft/simulation/random.ts";
+import { countedBindings } from "../support/production-rules.ts";
 import type { Disk, Instance } from "./platform.ts";
 import { Platform } from "./platform.ts";
 import { thread } from "./stand-ins/thread.ts";
@@ -139,6 +141,7 @@ export class Group {
             PEERS: NAMES.map((name) => `${name}=REPLICA`).join(","),
           }),
           ...variables,
+          ...(options.production && countedBindings(variables, (call) => instance.connections.use(call))),
           REPLICA,
           REPLICA_2,
         });

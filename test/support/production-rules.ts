@@ -55,6 +55,21 @@ export class Connections {
   }
 }
 
+/** Returns the R2 and Queue bindings among these variables, changed so that each call goes through `connect`. */
+export function countedBindings(
+  env: object,
+  connect: (call: () => Promise<unknown>) => Promise<unknown>,
+): Record<string, object> {
+  const counted = ["FILES", "FINISHED"].flatMap((name) => {
+    const binding = Reflect.get(env, name);
+    const methodOf = (_: object, method: string) => {
+      return (...args: unknown[]) => connect(() => binding[method](...args));
+    };
+    return binding instanceof Object ? [[name, new Proxy({}, { get: methodOf })]] : [];
+  });
+  return Object.fromEntries(counted);
+}
+
 /**
  * The conditions that production-worker.ts simulates. The `PRODUCTION` variable sets the initial values as
  * JSON, and `POST /production` changes them.

@@ -11,6 +11,7 @@ import {
   CALL_DEPTH_MAX,
   type Conditions,
   Connections,
+  countedBindings,
   depthError,
   type Observed,
   overloadedError,
@@ -128,7 +129,8 @@ function envOf(env: Env, caller: Caller): Env {
     get: (id: DurableObjectId) =>
       simulateRemoteStub(env.REPLICA.get(id), id.name?.split("/").at(-1) ?? "", caller),
   };
-  return { ...env, REPLICA } as unknown as Env;
+  const bindings = countedBindings(env, (call) => caller.connect(undefined, call));
+  return { ...env, ...bindings, REPLICA } as unknown as Env;
 }
 
 function slowDown(storage: DurableObjectStorage, caller: Caller): void {

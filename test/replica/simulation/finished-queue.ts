@@ -5,6 +5,7 @@ import { type Model, secretsIn } from "./model.ts";
 import type { Report } from "./report.ts";
 
 const FAILURE_ODDS = 0.3;
+const HANG_MS = 20_000;
 
 const keyOf = (taskId: string, status: string, at: number): string => `${taskId} ${status} ${at}`;
 
@@ -28,7 +29,8 @@ export class FailingQueue {
       for (const { body } of messages) this.#receive(body);
     if (failure === undefined) return;
     this.#report.count("failed sends");
-    if (failure === "hangs") await new Promise(() => {});
+    // The leader gives up after ten seconds. hung-bindings.test.ts covers a call that never ends.
+    if (failure === "hangs") await new Promise((resolve) => setTimeout(resolve, HANG_MS));
     throw new Error("injected failure of the Queue");
   }
 
