@@ -1,6 +1,6 @@
 /**
  * `npm run trial -- operations [CASE…] [--minutes 10]` runs batches of operations at full speed on three replicas that
- * share a 128 MB heap, while tasks are submitted too. It fails after an election, a failed request or a crash.
+ * share 128 MB, while tasks are submitted too. It fails after an election, a failed request or a crash.
  *
  * - `steady`: the operations have a short lifetime.
  * - `deletion`: the store is first filled to its limit. All of it is deleted as the load starts, and a backup runs.
@@ -23,7 +23,7 @@ const STORED_MAX = 1_000_000;
 const PREFILLED = 100_000;
 const LIFETIME_MS = 10_000;
 const VARIABLES = { ...PRODUCT_TIMING, BENCH: "on" };
-const FAILURES = /stopping this instance|SQLITE|heap limit|state: .*differs|damaged/;
+const FAILURES = /stopping this instance|SQLITE|memory pressure|state: .*differs|damaged/;
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
@@ -66,7 +66,7 @@ async function deleteAll(url: string): Promise<void> {
 }
 
 async function underLoad(prepare: (http: Http) => Promise<void>): Promise<void> {
-  const workerd = await startWorkerd(VARIABLES, [], undefined, ["--max-heap-size=128"]);
+  const workerd = await startWorkerd(VARIABLES, [], undefined, 128);
   const [http, client] = [httpTo(workerd.url, 8), createClient({ url: workerd.url, retry_for_ms: 0 })];
   try {
     await untilReady(workerd.url);

@@ -31,7 +31,6 @@ export interface WorkerdOptions {
   readonly tokens?: string | undefined;
   /** Directory in which the replica records the clusters that it has been part of. */
   readonly joined?: string;
-  readonly v8Flags?: readonly string[];
   /** The network for calls to other hosts. If omitted, the Worker can't call any. */
   readonly hostNetwork?: { readonly tls?: TlsFiles | undefined };
 }
@@ -60,7 +59,7 @@ export function variablesIn(configuration: string): Readonly<Record<string, stri
 }
 
 export function workerdConfiguration(options: WorkerdOptions): string {
-  const { sockets, storage, variables, wasm, v8Flags = [], hostNetwork } = options;
+  const { sockets, storage, variables, wasm, hostNetwork } = options;
   const services = [
     `( name = "troika", worker = .troika )`,
     // The Worker never uses the global `fetch`. Its default service would need the system's CA bundle.
@@ -101,7 +100,6 @@ export function workerdConfiguration(options: WorkerdOptions): string {
 const config :Workerd.Config = (
   services = ${list(services)},
   sockets = ${list(sockets.map(socket))},
-  v8Flags = ${list(v8Flags.map(text))},
 );
 const troika :Workerd.Worker = (
   modules = ${list(modules)},

@@ -1,6 +1,6 @@
 /**
  * Divides an isolate's memory. Cloudflare allows 128 MB, and one isolate may run the router and all the replicas.
- * The `worst-cases` trial tests these estimates in a heap of that size.
+ * The `worst-cases` trial tests these estimates under that limit.
  */
 import type { Configuration } from "./configuration.ts";
 import { overlappingHints } from "./regions.ts";
@@ -26,7 +26,7 @@ export interface BodyLimits {
   readonly small: number;
   /** The lightest bodies, such as most submissions and heartbeats. They wait only for each other. */
   readonly light: number;
-  /** The bodies of requests that are sleeping or computing. */
+  /** The bodies of requests that are sleeping or computing, and clients' waits for tasks. */
   readonly parked: number;
 }
 

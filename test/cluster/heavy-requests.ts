@@ -1,4 +1,5 @@
-/** Sends the requests that take the most memory to a cluster in a 128 MB heap, on top of a backlog. */
+/** Sends the requests that take the most memory to a cluster with 128 MB, on top of a backlog. */
+import { setTimeout as sleep } from "node:timers/promises";
 import { Random } from "../raft/simulation/random.ts";
 import { newName, repeated, SHAPES, type Shape } from "./json-shapes.ts";
 import { type Sender, type Sent, underLoad } from "./limited-cluster.ts";
@@ -11,6 +12,8 @@ const MIX_CLIENTS = 40;
 const MIX_REQUESTS_EACH = 4;
 const UNAWAITED_CLIENTS = 6;
 const UNAWAITED_EACH = 4;
+const WAITS = 1_000;
+const WAITING_MS_MIN = 30_000;
 const SLOW_MESSAGE_MS = 300;
 const REPLICAS = ["coordinator-1", "coordinator-2", "coordinator-3"];
 
@@ -145,6 +148,25 @@ async function readMany(sender: Sender): Promise<void> {
   await Promise.all(Array.from({ length: 200 }, () => sender.send({ method: "GET", path: put.path })));
 }
 
+/** Has a thousand clients wait for a task while full batches arrive. */
+async function waitMany(sender: Sender): Promise<void> {
+  const path = `/api/v1/tasks/${(await sender.send(task("0"))).task_id}`;
+  let isLoaded = true;
+  async function wait(_: unknown, nth: number): Promise<void> {
+    await sleep(10 * nth);
+    while (isLoaded) {
+      const { status } = await sender.send({ method: "GET", path: `${path}?wait=25` });
+      if (status !== "pending") throw new Error(`a wait returned the status ${status}`);
+    }
+  }
+  async function load(): Promise<void> {
+    await sleep(WAITING_MS_MIN);
+    await Promise.all(times(2, () => operations(500, text)).map((sent) => sender.send(sent)));
+    isLoaded = false;
+  }
+  await Promise.all([load(), ...Array.from({ length: WAITS }, wait)]);
+}
+
 /**
  * Puts large operations without waiting for them, while the replicas' messages are delayed. The replicas then hold
  * each command for longer than its request lasts.
@@ -184,6 +206,7 @@ export function heavyRequests(
     for (const [name, build] of CASES)
       await run(name, () => Promise.all(build().map((sent) => sender.send(sent))));
     await run("many reads of a large record", () => readMany(sender));
+    await run("a thousand waits", () => waitMany(sender));
     await run("unawaited writes to slow replicas", () => outpaceReplicas(sender, REPLICAS));
     for (const name of REPLICAS)
       await run(`unawaited writes while ${name} is slow`, () => outpaceReplicas(sender, [name]));

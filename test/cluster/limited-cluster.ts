@@ -1,6 +1,6 @@
 /**
- * Runs a load while the router and three replicas share a 128 MB heap. Nothing may crash, no election may occur,
- * every request must finish, and workers must keep completing tasks.
+ * Runs a load while the router and three replicas share workerd's limit of 128 MB. The isolate must never be
+ * replaced, no election may occur, every request must finish, and workers must keep completing tasks.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { createClient } from "../../src/client/index.ts";
@@ -15,7 +15,7 @@ const RETRY_FOR_MS = 300_000;
 const COMPLETION_GAP_MS_MAX = 30_000;
 /** The size to which each worker pads its completions. */
 const COMPLETION_BYTES = [0, 600_000];
-const FAILURES = /stopping this instance|SQLITE|heap limit/;
+const FAILURES = /stopping this instance|SQLITE|memory pressure/;
 
 export interface Sent {
   readonly method: "GET" | "POST" | "PUT";
@@ -31,6 +31,8 @@ export interface Sent {
 interface ResponseBody {
   readonly retryable?: boolean;
   readonly code?: string;
+  readonly task_id?: string;
+  readonly status?: string;
   readonly items?: readonly { readonly problem?: ResponseBody }[];
   readonly leases?: readonly { readonly lease_id: string; readonly public_inputs: readonly string[] }[];
 }
@@ -133,9 +135,7 @@ async function watch({ pid, logs }: Workerd, isBusy: () => boolean): Promise<voi
  */
 export async function underLoad(load: (sender: Sender) => Promise<void>): Promise<string> {
   const bucket = await startMemoryBucket();
-  const workerd = await startWorkerd({ ...VARIABLES, ...bucket.variables }, [], LIMITED, [
-    "--max-heap-size=128",
-  ]);
+  const workerd = await startWorkerd({ ...VARIABLES, ...bucket.variables }, [], LIMITED, 128);
   const stop = new AbortController();
   try {
     await untilReady(workerd.url);
@@ -144,6 +144,8 @@ export async function underLoad(load: (sender: Sender) => Promise<void>): Promis
     await sender.send({ method: "PUT", path: "/api/v1/circuits/unproved", body: '{"system":"external"}' });
     const { vk_hash } = await client.circuits.get("noop");
     const { current_term } = await client.status();
+    const isolateId = async () => (await fetch(`${workerd.url}/isolate`)).text();
+    const isolate = await isolateId();
     const began = Date.now();
     let isLoaded = true;
     const isBusy = (): boolean => isLoaded && !stop.signal.aborted;
@@ -154,6 +156,7 @@ export async function underLoad(load: (sender: Sender) => Promise<void>): Promis
         isLoaded = false;
       }),
     ]);
+    if ((await isolateId()) !== isolate) throw new Error("workerd has replaced the isolate");
     const elections = (await client.status()).current_term - current_term;
     const summary = [
       `${Math.round((Date.now() - began) / 1_000)} s, the slowest request in ${sender.slowestMs} ms`,

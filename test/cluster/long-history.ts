@@ -288,7 +288,7 @@ async function searchAndChange(client: Client, count: number, began: number, pri
  */
 export async function longHistory(count: number, print: Print): Promise<void> {
   assert(count >= DELETED + RARE, `the history needs at least ${DELETED + RARE} tasks`);
-  const workerd = await startWorkerd({ BENCH: "on" }, [], LIMITED, ["--max-heap-size=128"]);
+  const workerd = await startWorkerd({ BENCH: "on" }, [], LIMITED, 128);
   try {
     const began = Date.now() - count - 60_000;
     await timed(print, `fill with ${count} ended tasks`, () =>

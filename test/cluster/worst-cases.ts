@@ -26,7 +26,7 @@ import { longHistory } from "./long-history.ts";
 import { parallelWaits } from "./parallel-waits.ts";
 
 const LIMITED = new URL("../support/limited-worker.ts", import.meta.url);
-const HEAP = ["--max-heap-size=128"];
+const MEMORY_MB = 128;
 const OPERATOR = "o".repeat(64);
 const VARIABLES = {
   BENCH: "on",
@@ -512,14 +512,14 @@ export async function runWorstCases(
 ): Promise<readonly WorstCaseResult[]> {
   const bucket = await startMemoryBucket();
   const variables = { ...VARIABLES, ...bucket.variables };
-  let workerd = await startWorkerd(variables, [], LIMITED, HEAP);
+  let workerd = await startWorkerd(variables, [], LIMITED, MEMORY_MB);
   const all: WorstCaseResult[] = [];
   try {
     await untilReady(workerd.url);
     for (const type of types) {
       if (await isNearlyFull(workerd)) {
         await workerd.close();
-        workerd = await startWorkerd(variables, [], LIMITED, HEAP);
+        workerd = await startWorkerd(variables, [], LIMITED, MEMORY_MB);
         await untilReady(workerd.url);
       }
       const client = new Client(workerd.url);
@@ -534,7 +534,7 @@ export async function runWorstCases(
         committed_ms: committedMs,
         committed_after_start_ms: committedAfterStartMs,
       };
-      const failed = workerd.logs.find((line) => /stopping this instance|SQLITE|heap limit/.test(line));
+      const failed = workerd.logs.find((line) => /stopping this instance|SQLITE|memory pressure/.test(line));
       if (failed !== undefined) throw new Error(`${type}: a replica failed: ${failed.slice(0, 500)}`);
       report(survived);
       all.push(survived);

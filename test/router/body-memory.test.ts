@@ -330,6 +330,18 @@ it("a heavy body counts for as long as its request runs, and a light one needs n
   expect((await weighed(5 * MIB)).outcome).toBe("pending");
 });
 
+it("waits share the parked budget until they end, but never shorten a worker's pull", async () => {
+  const waits = Array.from({ length: 300 }, () => new BodyMemory(budgets, false));
+  expect(waits.filter((wait) => wait.parkWait())).toHaveLength(209);
+  await pass(10 * ABANDONED_MS);
+  expect(new BodyMemory(budgets, false).parkWait()).toBe(false);
+  const pull = new BodyMemory(budgets, true);
+  await pull.weigh(100, 100);
+  expect(pull.sleepMs(25_000)).toBe(25_000);
+  waits[0]?.release();
+  expect(new BodyMemory(budgets, false).parkWait()).toBe(true);
+});
+
 it("a parked body is out of the way, and counts toward a budget of its own", async () => {
   const [first, second, light] = [await weighed(1.5 * MIB), await weighed(MIB), await weighed(100)];
   expect(first.memory.park()).toBe(true);

@@ -11,6 +11,8 @@ interface Limits {
   readonly STORAGE_LIMIT_MB?: string;
 }
 
+/** `/isolate` returns this, so that a test can tell whether workerd has replaced the isolate. */
+let isolateId: string | undefined;
 let isLimited = false;
 const utf8 = new TextEncoder();
 
@@ -46,7 +48,9 @@ export class Replica extends Deployed {
 }
 
 export default {
-  fetch(request, env, context) {
+  async fetch(request, env, context) {
+    isolateId ??= crypto.randomUUID();
+    if (request.url.endsWith("/isolate")) return new Response(isolateId);
     bindRecordingQueue(env);
     return worker.fetch(request, env, context);
   },

@@ -37,13 +37,13 @@ export interface Workerd {
  *
  * @param serving Extra arguments for `workerd serve`.
  * @param entry An entry point to use instead of the production Worker.
- * @param v8Flags V8 flags, such as `--max-heap-size=128` to match Cloudflare's 128 MB limit per isolate.
+ * @param memoryMb A limit on the isolate's heap, buffers and WebAssembly. workerd replaces an isolate that exceeds it.
  */
 export async function startWorkerd(
   variables: Readonly<Record<string, string>> = {},
   serving: readonly string[] = [],
   entry?: URL,
-  v8Flags: readonly string[] = [],
+  memoryMb?: number,
 ): Promise<Workerd> {
   const directory = removeOnExit(await mkdtemp(join(tmpdir(), "troika-bench-")));
   const storage = join(directory, "storage");
@@ -64,7 +64,6 @@ export async function startWorkerd(
       storage,
       variables: settings,
       wasm: Object.keys(wasm),
-      v8Flags,
     });
     await writeFile(join(directory, "config.capnp"), text);
   };
@@ -76,6 +75,7 @@ export async function startWorkerd(
     const started = killOnExit(
       spawn(WORKERD, ["serve", ...serving, join(directory, "config.capnp")], {
         stdio: ["ignore", "pipe", "pipe"],
+        env: { ...process.env, ...(memoryMb && { WORKERD_ISOLATE_MEMORY_MB: `${memoryMb}` }) },
         ...OWN_SESSION,
       }),
     );

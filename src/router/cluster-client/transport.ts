@@ -61,25 +61,38 @@ export function routerTransport(getStub: GetStub<ReplicaStub>, membership?: Host
     const refusal = membership && (await membership.refusalAt(replica, stub));
     return refusal ? Response.json(refusal, { status: 409 }) : stub.fetch(`https://replica${path}`, init);
   }
+
+  /**
+   * Starts a call without awaiting it, so that nothing keeps its stub alive. A stub counts as about 32 kB of the
+   * isolate's memory until it is collected, which is more than all the rest of a long poll.
+   */
+  async function startCall(
+    replica: ReplicaName,
+    path: keyof ReplicaCalls,
+    request: string,
+    { request_id, location_hint, address, arriving }: CallOptions,
+  ): Promise<string | undefined> {
+    const stub = getStub(replica, location_hint, address);
+    const call = () =>
+      stub instanceof RemoteReplica
+        ? stub.ask(path, request, request_id, arriving)
+        : stub.ask(path, request, request_id);
+    // Send status queries in parallel with the membership check, so that finding a new leader takes only
+    // one round trip. If the check fails, we discard the response.
+    const early = membership && path === "/observe" ? call() : undefined;
+    early?.catch(() => {});
+    const refusal = membership && (await membership.refusalAt(replica, stub));
+    return refusal ? JSON.stringify(refusal) : (early ?? call());
+  }
+
   return {
     async ask<Path extends keyof ReplicaCalls>(
       replica: ReplicaName,
       path: Path,
       request: string,
-      { request_id, location_hint, address, arriving }: CallOptions,
+      options: CallOptions,
     ) {
-      const stub = getStub(replica, location_hint, address);
-      const call = () =>
-        stub instanceof RemoteReplica
-          ? stub.ask(path, request, request_id, arriving)
-          : stub.ask(path, request, request_id);
-      // Send status queries in parallel with the membership check, so that finding a new leader takes only
-      // one round trip. If the check fails, we discard the response.
-      const early = membership && path === "/observe" ? call() : undefined;
-      early?.catch(() => {});
-      const refusal = membership && (await membership.refusalAt(replica, stub));
-      if (refusal) return JSON.stringify(refusal) as JsonText<Declined>;
-      const response = await (early ?? call());
+      const response = await startCall(replica, path, request, options);
       if (response === undefined) throw new Error(`${path} returned no response`);
       return response as JsonText<ReplicaCalls[Path]["response"] | Declined>;
     },

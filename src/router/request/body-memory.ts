@@ -16,6 +16,8 @@ const REQUEST_WEIGHT = 1_024;
 const LIGHT_WEIGHT_MAX = 4 * 1_024;
 /** The heaviest bodies run one at a time instead of being rejected. They leave this much for completions. */
 const SPARE_WEIGHT = 1_048_576;
+/** What a long poll weighs while a replica holds it. It takes about 20 kB. */
+const WAIT_WEIGHT = 10_000;
 /** How long a request may sleep while its body is in other requests' way. */
 const UNPARKED_SLEEP_MS = 1_000;
 
@@ -142,6 +144,14 @@ export class BodyMemory {
   /** Parks the body before a long poll, and returns how long that may last. Its client polls if it ends early. */
   sleepMs(wantedMs: number): number {
     return wantedMs > 0 && this.park() ? wantedMs : Math.min(wantedMs, UNPARKED_SLEEP_MS);
+  }
+
+  /** Counts a long poll at a replica as parked. Returns false if there is no space for it. */
+  parkWait(): boolean {
+    const share = this.#share("parked", WAIT_WEIGHT);
+    const isTaken = share.tryTake();
+    if (isTaken) share.keep();
+    return isTaken;
   }
 
   release(): void {
