@@ -42,11 +42,12 @@ export function findSymbols({ name, wasm, key, zkey }: Known): string | undefine
   return findNear({ name, wasm, key, zkey }, symbolsName(wasm));
 }
 
-/** Looks for the `.r1cs` file next to the `.sym` file or, without one, for the one named after the wasm. */
+/** Looks for the `.r1cs` file next to the `.sym` file or, without one, for the one named after the wasm or the key. */
 export function findConstraints(known: Known, sym: string | undefined): string | undefined {
   const r1cs = (path: string): string => `${path.replace(/\.sym$/, "")}.r1cs`;
   if (sym !== undefined) return [r1cs(sym)].find(existsSync);
-  return known.wasm && findNear(known, r1cs(symbolsName(known.wasm)));
+  const stems = known.wasm === undefined ? stemsOf(known.zkey) : [symbolsName(known.wasm)];
+  return stems.map((stem) => findNear(known, r1cs(stem))).find((path) => path !== undefined);
 }
 
 function findNear({ wasm, key, zkey }: Known, file: string): string | undefined {

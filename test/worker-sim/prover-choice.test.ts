@@ -89,13 +89,14 @@ test.for([
   expect([named("fflonk-bn128"), warnings().length]).toEqual([["snarkjs"], 1]);
 });
 
-test("rapidsnark keeps a key that it has proved before, and one for which only the input was wrong", async () => {
+test("rapidsnark keeps a key that it has proved before, or if it was killed or the input was wrong", async () => {
   const { prove, named, warnings } = await poolWith();
   const { task_id } = await cluster.client.tasks.submit("fflonk-bn128", { input: { p: 2, s: 13 } });
   expect(await cluster.client.tasks.wait(task_id)).toMatchObject({
     attempt: 1,
     error: expect.stringMatching(/^invalid-input/),
   });
-  for (const script of [COPY, "kill -KILL $$", COPY]) expect(await prove("fflonk-bn128", script)).toBe(true);
-  expect([named("fflonk-bn128"), warnings().length]).toEqual([["rapidsnark"], 1]);
+  for (const script of ["kill -KILL $$", COPY, REFUSE, COPY])
+    expect(await prove("fflonk-bn128", script)).toBe(true);
+  expect([named("fflonk-bn128"), warnings().length]).toEqual([["rapidsnark"], 2]);
 });

@@ -13,6 +13,9 @@ import { zkeyOf } from "./files/built-in-files.ts";
 import { alwaysUsesRapidsnark } from "./rapidsnark.ts";
 import type { ThreadJob } from "./thread-job.ts";
 
+/** These errors say nothing about the keys that a build of rapidsnark can prove. */
+const PASSING_ERRORS = ["killed-SIGKILL", "out-of-memory", "not-started"];
+
 export type ProverName = "built-in" | "rapidsnark" | "snarkjs";
 
 export interface ChoiceOptions {
@@ -67,7 +70,7 @@ export function createProverChoice(
     const proved = await inThread();
     if (failure !== undefined) {
       onRapidsnarkFailed?.(job.circuit, failure.code);
-      if (isAble.get(zkey)) return proved;
+      if (isAble.get(zkey) || PASSING_ERRORS.includes(failure.code)) return proved;
       isAble.set(zkey, false);
     }
     report(job.circuit, triesBuiltIn(zkey) ? "built-in" : "snarkjs");
