@@ -250,6 +250,14 @@ test("one stopped replica of five is named, along with how many more may fail", 
   });
 });
 
+test("neither idleness nor a waiting task hides how many more of five replicas may fail", () => {
+  const up = [replica(1, { role: "leader" }), ...[2, 3, 4].map((nth) => replica(nth))];
+  const five = { replicas: [...up, absent(5, "replica-stopped")], voters: 5, quorum: 3 };
+  const circuits = { merkle: { waiting: 1, leased: 0, provers: 0, slots: 0 } };
+  expect(verdict({ ...five, asleep: true }).detail).toContain("if 1 more replica fails");
+  expect(verdict({ ...five, circuits }).also?.headline).toBe("coordinator-5 is stopped");
+});
+
 test.each([false, true])("the headline isn't green while any finding is urgent (idle: %s)", (asleep) => {
   expect(verdict({ asleep, warnings: ["sending to the FINISHED Queue keeps failing"] })).toEqual({
     mood: "warning",

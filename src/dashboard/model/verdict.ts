@@ -128,7 +128,7 @@ function idle(overview: Overview, mayHaveWork: boolean): Verdict | undefined {
     return {
       mood: "warning",
       headline: `Idle, but ${names(absent)} ${absent.length === 1 ? "does" : "do"} not participate`,
-      detail,
+      detail: `${detail} ${tolerance(overview)}`.trim(),
     };
   return { mood: "idle", headline: "Idle", detail };
 }
@@ -270,13 +270,19 @@ function tolerance(overview: Overview): string {
     : `The cluster still works if ${tolerated} of ${voters} replicas ${fail}.`;
 }
 
+function replicaDown(overview: Overview): Verdict | undefined {
+  const down = overview.findings.filter(({ code }) => code === "replica-down").map(({ title }) => title);
+  if (down.length === 0) return undefined;
+  return { mood: "warning", headline: down.join(", and "), detail: tolerance(overview) };
+}
+
 /** Replaces a good verdict while any finding is urgent. */
 function needsAttention(overview: Overview): Verdict | undefined {
   const urgent = shownFindings(overview).filter((finding) => finding.urgent);
   const [first] = urgent;
   if (first === undefined) return undefined;
-  // Only these titles are short enough for a headline.
-  const isShort = first.code === "replica-down" || first.code === "circuit-failing";
+  // Only this title is short enough for a headline.
+  const isShort = first.code === "circuit-failing";
   const reasons = sentences(urgent.slice(Number(isShort), 2).map(({ title }) => title));
   return {
     mood: "warning",
@@ -364,6 +370,7 @@ export function verdictOf(
     ownView(overview) ??
     leaderless(overview, leaderless_ms) ??
     fragile(overview) ??
+    replicaDown(overview) ??
     healthy(overview) ?? {
       mood: "warning",
       headline: "Health unknown",
