@@ -5,7 +5,6 @@
  * and never causes more to be revealed.
  */
 import type { PublicSignals } from "../proofs/systems/clear-signals.ts";
-import { encodeBody, notSent } from "./encode.ts";
 import { ignoring } from "./errors.ts";
 
 export interface CircuitSignals {
@@ -25,34 +24,15 @@ export const cleartextChecks: WeakMap<object, (circuit: CircuitSignals) => void>
   Reflect.get(globalThis, CHECKS) ?? new WeakMap();
 Reflect.set(globalThis, CHECKS, cleartextChecks);
 
-/** What `seal` left outside an envelope. */
-interface SealedParts {
-  /** The unencrypted input, as JSON. */
-  readonly input: string;
-  readonly files: readonly { readonly file_id: string; readonly sha256: string }[];
-}
+const ADDITIONS = Symbol.for("troika.additionChecks");
 
-const PARTS = Symbol.for("troika.sealedParts");
-
-/** Keyed and shared like {@link cleartextChecks}. */
-export const sealedParts: WeakMap<object, SealedParts> = Reflect.get(globalThis, PARTS) ?? new WeakMap();
-Reflect.set(globalThis, PARTS, sealedParts);
-
-/** Throws if a body from `seal` has since gained an input or a file, which the envelope doesn't protect. */
-export function refuseAdditions(body: unknown): void {
-  const { sealed, input, files } = Object(body);
-  const parts = sealedParts.get(sealed);
-  if (parts === undefined) return;
-  if (![parts.input, "{}"].includes(encodeBody(input ?? {})))
-    throw notSent("input has changed since seal(), and would be sent unencrypted; pass all of it to seal()");
-  for (const [name, file] of Object.entries(files ?? {})) {
-    const { file_id, sha256 } = Object(file);
-    if (!parts.files.some((own) => own.file_id === file_id || own.sha256 === sha256))
-      throw notSent(
-        `the file ${name} was added after seal(); encrypt it with sealFile(), and pass it to seal()`,
-      );
-  }
-}
+/**
+ * Each check throws if a body from `seal` has since gained an input or a file, which the envelope doesn't protect.
+ * They are keyed and shared like {@link cleartextChecks}.
+ */
+export const additionChecks: WeakMap<object, (body: object) => void> =
+  Reflect.get(globalThis, ADDITIONS) ?? new WeakMap();
+Reflect.set(globalThis, ADDITIONS, additionChecks);
 
 interface CircuitDescription {
   readonly signals?: PublicSignals;

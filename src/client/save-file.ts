@@ -1,6 +1,7 @@
 /** Saves a file in Node so that it only appears once it is complete and verified. */
 
-import { checkDestination, flushHandle } from "./node-fetch.ts";
+import { flushHandle } from "./flush-handle.ts";
+import { checkDestination } from "./mistakes.ts";
 import { type OpenFile, requireNodeModule, sourceOf } from "./node-files.ts";
 
 /**

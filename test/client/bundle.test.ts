@@ -20,10 +20,9 @@ test("the client bundles into a small browser script with only the decoder's lib
     metafile: true,
     logLevel: "silent",
   });
-  // A page loads the hash function only once it reads a file.
-  const loaded = Object.values(metafile.outputs).filter(
-    ({ entryPoint }) => !entryPoint?.includes("portable-hash"),
-  );
+  // These are loaded only to read a file, to save one in Node, and to read the overview of an older router.
+  const LAZY = /portable-hash|save-file|previous-release/;
+  const loaded = Object.values(metafile.outputs).filter(({ entryPoint }) => !LAZY.test(entryPoint ?? ""));
   const inputs = loaded.flatMap((output) => Object.keys(output.inputs));
   expect(inputs.filter((file) => /node_modules\/(?!@exodus\/bytes\/)/.test(file))).toEqual([]);
   expect(loaded.reduce((sum, { bytes }) => sum + bytes, 0)).toBeLessThan(BYTES_MAX);

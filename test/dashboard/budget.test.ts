@@ -21,9 +21,10 @@ function sizeOf(names: readonly string[]): number {
 test("the initial page load is at most 76 KiB, and the verifier at most 48.4 KiB", () => {
   const first = ["page.html", "style.css", "main.js"].flatMap(withImports);
   const verifier = withImports("verify.js");
-  // The client loads its hash function only to read a file, which the dashboard leaves to the browser.
+  // The client loads these only to read or save a file, which the dashboard leaves to the browser, or for an older router.
+  const UNUSED = /^(portable-hash|save-file|previous-release)-/;
   const views = Object.keys(files).filter(
-    (name) => ![...first, ...verifier].includes(name) && !name.startsWith("portable-hash-"),
+    (name) => ![...first, ...verifier].includes(name) && !UNUSED.test(name),
   );
   expect(sizeOf(first)).toBeLessThanOrEqual(76 * KIB);
   expect(sizeOf(verifier)).toBeLessThanOrEqual(48.4 * KIB);

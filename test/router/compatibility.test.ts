@@ -6,7 +6,15 @@ import { releasedDocument } from "../release/releases.ts";
 import { type Document, incompatibilities } from "./compatibility.ts";
 
 test("the API is backward compatible with the last release", () => {
-  expect(incompatibilities(releasedDocument(), JSON.parse(JSON.stringify(openApi(routes))))).toEqual([]);
+  // The check can't tell that zod's newer pattern for UUIDs only adds upper case to this one value.
+  const released = JSON.stringify(releasedDocument()).replaceAll(
+    "|ffffffff-ffff-ffff-ffff-ffffffffffff)",
+    "|[fF]{8}-[fF]{4}-[fF]{4}-[fF]{4}-[fF]{12})",
+  );
+  const breaksInChangelog = ["GET /api/v1/session 200.file_extensions: is gone"];
+  expect(incompatibilities(JSON.parse(released), JSON.parse(JSON.stringify(openApi(routes))))).toEqual(
+    breaksInChangelog,
+  );
 });
 
 describe("the compatibility check", () => {

@@ -1,0 +1,24 @@
+/** Refuses what was added to a body after `seal`, because the envelope doesn't protect it. */
+import { encodeBody, notSent } from "./encode.ts";
+
+type FileIdentity = Readonly<Record<"file_id" | "sha256", string>>;
+
+/** Returns the check for a body with this unencrypted input and these encrypted files. */
+export function additionCheckOf(clear: object, sealedFiles: readonly FileIdentity[]): (body: object) => void {
+  const allowedInputs = [encodeBody(clear), "{}"];
+  const allowedFiles = sealedFiles.map(({ file_id, sha256 }) => ({ file_id, sha256 }));
+  return (body) => {
+    const { input, files } = Object(body);
+    if (!allowedInputs.includes(encodeBody(input ?? {})))
+      throw notSent(
+        "input has changed since seal(), and would be sent unencrypted; pass all of it to seal()",
+      );
+    for (const [name, file] of Object.entries(files ?? {})) {
+      const { file_id, sha256 } = Object(file);
+      if (!allowedFiles.some((own) => own.file_id === file_id || own.sha256 === sha256))
+        throw notSent(
+          `the file ${name} was added after seal(); encrypt it with sealFile(), and pass it to seal()`,
+        );
+    }
+  };
+}
