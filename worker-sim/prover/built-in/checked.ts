@@ -5,12 +5,15 @@
 import { bls12381 } from "../../../src/proofs/curves/bls12-381.ts";
 import { bn254 } from "../../../src/proofs/curves/bn254.ts";
 import { onMcl } from "../../../src/proofs/curves/mcl.ts";
-import { type KeyVerifier, keyVerifier } from "../../../src/proofs/systems/circom/protocol.ts";
+import {
+  type SubmissionVerifier,
+  submissionVerifier,
+} from "../../../src/proofs/systems/circom/submission.ts";
 import { fflonk } from "../../../src/proofs/systems/fflonk/protocol.ts";
 import { parseKey } from "../../../src/proofs/systems/groth16/key.ts";
 import { groth16 } from "../../../src/proofs/systems/groth16/protocol.ts";
 import { plonk } from "../../../src/proofs/systems/plonk/protocol.ts";
-import { Malformed } from "../../../src/proofs/verification/malformed.ts";
+import { catchMalformed, Malformed } from "../../../src/proofs/verification/malformed.ts";
 import { runToCompletion } from "../../../src/proofs/verification/steps.ts";
 import type { Proved } from "../../contract/prover.ts";
 import { ProverError, unsatisfiedKeyError } from "../../failures/prover-error.ts";
@@ -26,14 +29,14 @@ const VERIFIERS_MAX = 16;
 const ALLOCATION_FAILED = /allocation failed|(?:could not|cannot) allocate/i;
 
 const verifierCurve = perCurve((curve) => onMcl({ bn128: bn254, bls12381 }[curve], mclModule()));
-const verifiers = new Map<string, KeyVerifier>();
+const verifiers = new Map<string, SubmissionVerifier>();
 
 /**
  * Returns a cached verifier for the verifying key embedded in a proving key.
  *
  * @throws {BadFile} If the verifying key is malformed.
  */
-function verifierOf(header: ProvingKey): KeyVerifier {
+function verifierOf(header: ProvingKey): SubmissionVerifier {
   const { verifying_key } = header;
   const protocol = { groth16, plonk, fflonk }[verifying_key.protocol];
   const curve = verifierCurve(verifying_key.curve);
@@ -47,7 +50,7 @@ function verifierOf(header: ProvingKey): KeyVerifier {
     throw error instanceof Malformed ? new BadFile(`is damaged: ${error.message}`) : error;
   }
   if (verifiers.size === VERIFIERS_MAX) verifiers.clear();
-  const verifier = keyVerifier(protocol, verifying_key, curve);
+  const verifier = submissionVerifier(protocol, verifying_key, curve);
   verifiers.set(text, verifier);
   return verifier;
 }
@@ -56,7 +59,7 @@ function isValid(
   header: ProvingKey,
   { proof, public_inputs }: Pick<Proved, "proof" | "public_inputs">,
 ): boolean {
-  return runToCompletion(verifierOf(header)(proof, public_inputs)).valid;
+  return runToCompletion(catchMalformed(verifierOf(header)(proof, public_inputs))).valid;
 }
 
 /** Verifies a proof from another prover, such as snarkjs. Throws `ProverError` if it is invalid. */
