@@ -70,6 +70,11 @@ export interface ThreadJob
    * key alone shows that. A key in another format accepts every witness.
    */
   readonly must_satisfy_key?: true;
+  /**
+   * Applies a time limit to each run of this job, from the moment that it has a thread. The signal aborts the
+   * run. This function stays in the main thread.
+   */
+  readonly withinLimit?: <Result>(run: (overdue: AbortSignal) => Promise<Result>) => Promise<Result>;
   /** If set, the thread only verifies this proof, which another program has made. */
   readonly to_verify?: ThreadProof;
   /** If set, the thread only loads the key for the built-in prover. */
@@ -93,7 +98,7 @@ export interface ThreadJob
   readonly is_key_suspect?: boolean;
 }
 
-export interface ThreadRequest extends ThreadJob {
+export interface ThreadRequest extends Omit<ThreadJob, "withinLimit"> {
   /** How many cores snarkjs may use. */
   readonly cores: number;
   /** The loaded key and helper link for the built-in prover. If omitted, snarkjs generates the proof. */

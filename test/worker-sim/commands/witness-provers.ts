@@ -72,7 +72,7 @@ export function witnessProvers() {
         zkey: artifact(`mul.${system === "external" ? "groth16" : system}.zkey`),
       },
     });
-    return prover;
+    return Object.assign(prover, { threads });
   }
   return { root, serve };
 }

@@ -50,3 +50,15 @@ export function oneShotOf(...[context, attempt, ...rest]: Parameters<typeof laun
   const env = { ...launch.env, TROIKA_TASK_ID: task_id, TROIKA_ATTEMPT: String(number) };
   return { ...launch, ...limitsOf(attempt), env };
 }
+
+/**
+ * Like `oneShotOf`, for a `witness` or `check` command. Only a slot holds a GPU's lock, so if the entry lists
+ * GPUs, we hide all GPUs from such a command. Otherwise it could use one while another pool proves on it.
+ */
+export function outsideSlot(
+  context: CommandContext,
+  attempt: PreparedAttempt,
+  commandLine: readonly string[],
+): Launch & Limits {
+  return oneShotOf(context, attempt, commandLine, attempt.command.gpus && "");
+}

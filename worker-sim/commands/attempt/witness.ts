@@ -18,7 +18,7 @@ import type { Calculated } from "../calculator-trust.ts";
 import { type StepOutcome, timeLimitText } from "../command-failure.ts";
 import { placeholdersOf } from "../placeholders.ts";
 import type { CommandContext } from "./context.ts";
-import { oneShotOf, timeLimitMs } from "./launch.ts";
+import { outsideSlot, timeLimitMs } from "./launch.ts";
 import { pathsOf } from "./paths.ts";
 import type { PreparedAttempt } from "./prepare.ts";
 
@@ -81,33 +81,26 @@ export class AttemptWitness {
     const { witness } = command;
     if (!placeholdersOf(command, circuit).includes("witness")) return;
     if (witness === undefined || taskFiles.witness !== undefined) return this.#writeInThread();
-    // The witness has no slot yet, so it may use any of the entry's GPUs.
-    const devices = command.gpus && [...new Set(command.gpus.join().split(","))].join();
     // We don't know how much memory the command needs, so only the number of slots limits it.
     this.calculated = await this.#aside({ kind: "witness", concurrency: slots.count, bytes: 0 }, () =>
       trust.calculate({
         command: { ...command, witness },
-        job: this.#threadJob(),
+        job: this.#limitedJob(),
         attempt: job.attempt,
         calculators: job.calculators,
         files: circuitFiles,
-        threads: {
-          writeWitness: (order) => this.#withinLimit((signal) => threads.writeWitness(order, signal)),
-        },
-        launch: oneShotOf(this.#context, attempt, command.run, devices),
+        threads,
+        launch: outsideSlot(this.#context, attempt, command.run),
         onEnded,
       }),
     );
   }
 
   async #writeInThread(): Promise<void> {
-    const { job, taskFiles } = this.#attempt;
+    const { taskFiles } = this.#attempt;
     const { is_verifiable } = await wasmFactsOf(this.#attempt);
-    this.#recompiled = await this.#inThread((signal) => {
-      const limits = { attempt: job.attempt ?? 1, max_runtime_ms: timeLimitMs(this.#attempt) };
-      const order = { ...this.#writingJob(), ...limits, may_recompile: is_verifiable };
-      return this.#context.threads.writeWitness(order, signal);
-    });
+    const order = { ...this.#writingJob(), may_recompile: is_verifiable };
+    this.#recompiled = await this.#inThread((signal) => this.#context.threads.writeWitness(order, signal));
     this.isFromWasm = taskFiles.witness === undefined;
   }
 
@@ -144,15 +137,20 @@ export class AttemptWitness {
     return { ...threadJobOf(circuit, job, { zkey: "", ...circuitFiles }), task_files: taskFiles };
   }
 
+  /** Each run gets the whole limit, so a rerun with the wasm doesn't pay for a recompiled calculator's time. */
+  #limitedJob(): ThreadJob {
+    return { ...this.#threadJob(), withinLimit: (run) => this.#withinLimit(run) };
+  }
+
   #writingJob(): ThreadJob {
-    return { ...this.#threadJob(), witness_file: pathsOf(this.#attempt).witness };
+    return { ...this.#limitedJob(), witness_file: pathsOf(this.#attempt).witness };
   }
 
   async #inThread<Result>(run: (signal: AbortSignal) => Promise<Result>): Promise<Result> {
     const bytes =
       this.#attempt.taskFiles.witness === undefined ? (await wasmFactsOf(this.#attempt)).bytes : 0;
     const work = { kind: "thread", concurrency: this.#context.threads.size, bytes } as const;
-    return this.#aside(work, () => this.#withinLimit(run));
+    return this.#aside(work, () => run(this.#attempt.signal));
   }
 
   #aside<Result>(work: SideWork, run: () => Promise<Result>): Promise<Result> {
@@ -171,7 +169,7 @@ export class AttemptWitness {
     const limitMs = () => timeLimitMs(this.#attempt);
     const stop = startTimeLimit(limitMs, () => overdue.abort());
     try {
-      return await run(AbortSignal.any([this.#attempt.signal, overdue.signal]));
+      return await run(overdue.signal);
     } catch (error) {
       if (!overdue.signal.aborted) throw error;
       const limit = timeLimitText(limitMs(), 0);
