@@ -2,7 +2,7 @@
 import { Problem } from "../../process/problem.ts";
 import { RETRY_FOR_MS } from "../../src/client/channel.ts";
 import type { Client } from "../../src/client/index.ts";
-import { DATA_SETTINGS, type DataSettings, UNSET, weakened } from "../../src/config/data-settings.ts";
+import { DATA_SETTINGS, type DataSettings, remedies, UNSET } from "../../src/config/data-settings.ts";
 
 const list = (items: readonly string[]): string => new Intl.ListFormat("en-GB").format(items);
 
@@ -22,9 +22,7 @@ export async function dataSettingsOf(client: Client): Promise<DataSettings> {
  * @param where Says where to change them.
  */
 export function requireProtection(saved: DataSettings, current: DataSettings, where: string): void {
-  const changes = weakened(saved, current).map((name) =>
-    saved[name] === UNSET ? `remove ${name}` : `set ${name} to ${saved[name]}`,
-  );
+  const changes = remedies(saved, current);
   if (changes.length > 0)
     throw new Problem(
       `Nothing was imported, because the new cluster would expose or delete data that the old one protected. ${where}, ${list(changes)}, and then rerun the command. You can change these settings again after the import.`,

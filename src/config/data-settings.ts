@@ -43,3 +43,10 @@ export function weakened(before: DataSettings, now: DataSettings): readonly stri
     return was === undefined || protection(now[name] ?? "") >= protection(was) ? [] : name;
   });
 }
+
+/** Lists the changes that would make the settings `now` protect as much as they did `before`. */
+export function remedies(before: DataSettings, now: DataSettings): readonly string[] {
+  return weakened(before, now).map((name) =>
+    before[name] === UNSET ? `remove ${name}` : `set ${name} to ${before[name]}`,
+  );
+}

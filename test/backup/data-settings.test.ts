@@ -18,6 +18,10 @@ test("an import refuses a cluster that shares more or keeps less, before it writ
     await expect(weaker.cli("import", path)).rejects.toThrow(
       "set TENANTS to separate, set RETENTION_MS to 7776000000, remove EVENT_RETENTION and set OPERATION_TTL_MS to 7776000000",
     );
+  await expect(weaker.client.cluster.import(old.client.cluster.export())).rejects.toMatchObject({
+    code: "import-invalid",
+    message: expect.stringContaining("set TENANTS to separate"),
+  });
   expect([weaker.bucket.objects.size, (await weaker.client.tasks.list()).items]).toEqual([0, []]);
   expect((await weaker.cli("import", directory, "--files-only")).output).toContain("Checked 0 files");
 

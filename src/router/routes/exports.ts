@@ -10,6 +10,7 @@ import {
 } from "../../api/exports.ts";
 import { type Problem, problem, type Result } from "../../api/problem.ts";
 import { validate } from "../../api/validation.ts";
+import { dataSettings, remedies } from "../../config/data-settings.ts";
 import { yieldToEventLoop } from "../../protocol/event-loop.ts";
 import type { ExportLine } from "../../protocol/rpc.ts";
 import { lineVersion } from "../../state-machine/versions.ts";
@@ -71,7 +72,14 @@ class Import {
       // the line.
       return (await this.send()) ?? this.#invalidLine(item.problem);
     }
-    if (item.value.type === "export") this.export_id ??= item.value.export_id;
+    if (item.value.type === "export") {
+      this.export_id ??= item.value.export_id;
+      const changes = remedies(item.value.settings ?? {}, dataSettings(this.#context.configuration));
+      if (changes.length > 0) {
+        const detail = `this cluster would expose or delete data that the exported one protected: ${changes.join(", ")}, and then import it again`;
+        return this.#invalidLine(problem("import-invalid", detail));
+      }
+    }
     if (this.export_id === undefined) {
       const detail =
         "the body does not start with an export's header line: send a complete export, or set export_id and from_line to send part of one";
@@ -175,6 +183,7 @@ export const exportRoutes: readonly Route[] = [
     summary: "Import an export into an empty cluster",
     description:
       "The body is a complete export or, with `from_line` and `export_id`, part of one. Blank lines are not counted. Each line is imported only once, so you can resend a failed request and the import resumes where it stopped.\n\n" +
+      "If the export's first line records settings that share less or keep more than this cluster's, it is rejected with 422 `import-invalid`.\n\n" +
       "During the import, new tasks, events and operations are rejected with 503 `import-in-progress`. If no line is imported for ten minutes, the cluster accepts them again. You can still resume the import until a client adds data, such as a task, or the retention period runs out. Either one permanently aborts the import.\n\n" +
       "Events keep their `seq`, tasks their IDs, and operations their `log_index`. Later operations receive higher, 15-digit indexes. Each imported lease is released unless its worker returns within two lease periods. Proofs are not verified again.",
     query: importParameters,
