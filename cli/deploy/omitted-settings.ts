@@ -7,6 +7,7 @@ import {
   defaultOf,
   differs,
   inEnvironment,
+  outsideVars,
   refuseMisplaced,
 } from "../project/critical-settings.ts";
 import type { DeployTarget } from "./deploy-target.ts";
@@ -24,7 +25,7 @@ function variablesAfter({ vars, keepsVars }: DeployTarget, script: Deployed | un
 /** @param own The deployed Worker, unless it is new or this is a dry run. */
 export function requireSettingsInPlace(target: DeployTarget, own: Deployed | undefined): void {
   const places = {
-    [`outside [vars] in ${target.path}`]: target.raw,
+    [`outside [vars] in ${target.path}`]: outsideVars(target.raw),
     ...inEnvironment(),
     "in a .env file": target.ambient,
   };

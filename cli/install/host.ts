@@ -155,7 +155,7 @@ function finishSteps(installation: Installation): readonly Step[] {
 }
 
 export async function installHost(machine: Machine, options: InstallOptions): Promise<void> {
-  const plan = await planInstallation(machine.root, options);
+  const plan = await planInstallation(machine, options);
   const installation = { machine, paths: pathsIn(machine.root), options, plan };
   let joined: Joined | undefined;
   const onJoined: OnJoined = (outcome) => {

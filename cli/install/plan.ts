@@ -10,6 +10,8 @@ import { ignoredText } from "../../src/config/unknown-names.ts";
 import { unknownSettings } from "../../src/config/unknown-settings.ts";
 import { type PendingJoin, pendingJoin } from "../hosts/record.ts";
 import { inEnvironment, refuseMisplaced } from "../project/critical-settings.ts";
+import { inHostFiles } from "../server/unread-files.ts";
+import { asOwnerOf } from "../system/ownership.ts";
 import { pathsIn } from "../system/paths.ts";
 import { requireKnownSettings } from "../tokens/secrets-file.ts";
 import type { BackupDestination } from "./backup-job.ts";
@@ -17,7 +19,7 @@ import { planBucket } from "./bucket.ts";
 import { checkBucket } from "./bucket-check.ts";
 import { keyPairError, requireAcceptedCertificate, requireKeyPairs } from "./certificates.ts";
 import type { Texts } from "./host-files.ts";
-import { requireUsableLink } from "./host-service.ts";
+import { HOST_UNIT, requireUsableLink } from "./host-service.ts";
 import { type Found, inspect } from "./inspect.ts";
 import { mountOf } from "./mounts.ts";
 import type { InstallOptions } from "./options.ts";
@@ -28,6 +30,7 @@ import { requireQuorumWithout } from "./quorum.ts";
 import { isRehearsal, requireOtherBucket, requireOtherNames, requireRehearsalFlags } from "./rehearsal.ts";
 import { bucketOf } from "./restore.ts";
 import type { ServerBackup } from "./server-backup.ts";
+import { environmentOf, type Systemd } from "./service-environment.ts";
 import { requireRecentPeersOf } from "./skipped-release.ts";
 
 export type Case =
@@ -74,8 +77,14 @@ function checkSettingNames(found: Found, source: Source, { directory }: InstallO
   else if (found.type !== "empty") requireKnownSettings(found.paths.variables, found.host.variables);
 }
 
-function refuseSettingsInEnvironment(found: Found, source: Source): void {
-  const refuse = (variables: Texts, home: string): void => refuseMisplaced(variables, home, inEnvironment());
+/** Also checks the places that `serve` will check, so that a restart can't leave a running host stopped. */
+async function refuseMisplacedSettings(machine: Systemd, found: Found, source: Source): Promise<void> {
+  const ofService = found.type !== "empty" && {
+    ...(await asOwnerOf(found.paths.host, () => inHostFiles(found.paths.host))),
+    [`in the environment of ${HOST_UNIT}`]: await environmentOf(machine, HOST_UNIT),
+  };
+  const places = { ...inEnvironment(), ...ofService };
+  const refuse = (variables: Texts, home: string): void => refuseMisplaced(variables, home, places);
   if (source.type === "new") refuse(source.variables, "in the file for --variables");
   else if (source.type === "invited") refuse(source.invitation.variables, "in every host's variables.json");
   else if (source.type === "given") refuse(source.host.variables, "in the host's variables.json");
@@ -140,7 +149,8 @@ async function checkCertificates(found: Found, source: Source, options: InstallO
   if (!force) await requireAcceptedCertificate({ ...found, host }, options);
 }
 
-export async function planInstallation(root: string, options: InstallOptions): Promise<Plan> {
+export async function planInstallation(machine: Systemd, options: InstallOptions): Promise<Plan> {
+  const { root } = machine;
   requireUsableLink(root);
   const found = await inspect(pathsIn(root));
   const rehearses = isRehearsal(found, options);
@@ -157,7 +167,7 @@ export async function planInstallation(root: string, options: InstallOptions): P
   const refill = await planRefill(found, options);
   const source = await planSource(found, options, restore);
   checkSettingNames(found, source, options);
-  refuseSettingsInEnvironment(found, source);
+  await refuseMisplacedSettings(machine, found, source);
   await checkCertificates(found, source, options);
   const variables = await planVariables(found, options);
   const backup = await planBackup(root, found, source, options.backupTo, restore);

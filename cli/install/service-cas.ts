@@ -2,14 +2,11 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { getCACertificates } from "node:tls";
-import { parseEnv } from "node:util";
-import { readText } from "../../process/files/read-json.ts";
 import { Problem } from "../../process/problem.ts";
 import { asOwnerOf } from "../system/ownership.ts";
 import { warn } from "../terminal/output.ts";
 import { type Credentials, readCertificates } from "../tokens/credentials.ts";
-import type { Machine } from "./machine.ts";
-import { isHandWritten } from "./systemd.ts";
+import { environmentOf, type Systemd } from "./service-environment.ts";
 
 interface Service {
   readonly unit: string;
@@ -23,25 +20,6 @@ interface NodeBuild {
   readonly target_defaults: { readonly defines?: readonly string[] };
 }
 
-type Systemd = Pick<Machine, "root" | "run">;
-
-/** Returns a unit's variables, including those of its drop-ins, in the format of an `EnvironmentFile`. */
-async function variablesOf({ run }: Systemd, unit: string): Promise<string> {
-  const property = (name: string) => run("systemctl", "show", "--value", `--property=${name}`, unit);
-  const words = (await property("Environment")).matchAll(/"([^"]*)"|\S+/g);
-  const lines = Array.from(words, ([word, quoted]) => quoted ?? word);
-  for (const [, path = ""] of (await property("EnvironmentFiles")).matchAll(/^(.+) \(ignore_errors=/gm))
-    if (existsSync(path)) lines.push(await asOwnerOf(path, () => readText(path)));
-  return lines.join("\n");
-}
-
-async function environmentOf(machine: Systemd, { unit, settings }: Service): Promise<NodeJS.Dict<string>> {
-  const inherited = await machine.run("systemctl", "show-environment");
-  // The installer replaces a handwritten unit, so its variables won't apply.
-  const own = isHandWritten(machine, unit) ? "" : await variablesOf(machine, unit);
-  return { ...parseEnv(inherited), ...parseEnv(own), ...settings };
-}
-
 export async function configuredCAs(
   machine: Systemd,
   service: Service,
@@ -52,7 +30,7 @@ export async function configuredCAs(
     NODE_USE_SYSTEM_CA,
     NODE_OPTIONS = "",
     NODE_EXTRA_CA_CERTS: path = "",
-  } = await environmentOf(machine, service);
+  } = { ...(await environmentOf(machine, service.unit)), ...service.settings };
   const usesSystem =
     NODE_USE_SYSTEM_CA === "1" ||
     /--use-(system|openssl)-ca/.test(NODE_OPTIONS) ||

@@ -54,13 +54,23 @@ export function criticalSettingError(settings: Settings): string | undefined {
   return empty && `${empty} is empty. Give it a value, or remove it to use the default.`;
 }
 
-/** Yields every member of a parsed file at any depth, except for the variables in its `vars` tables. */
-function* membersOf(table: unknown, isVars = false): Generator<readonly [string, unknown]> {
+/** Yields every member of a parsed file at any depth. */
+function* membersOf(table: unknown): Generator<readonly [string, unknown]> {
   if (typeof table !== "object" || table === null) return;
   for (const [name, value] of Object.entries(table)) {
-    if (!isVars) yield [name, value];
-    yield* membersOf(value, name === "vars");
+    yield [name, value];
+    yield* membersOf(value);
   }
+}
+
+/** Returns a wrangler configuration without the names in its `vars` tables, which are where settings belong. */
+export function outsideVars(table: unknown): unknown {
+  if (typeof table !== "object" || table === null) return table;
+  const members = Object.entries(table).map(([name, value]) => [
+    name,
+    outsideVars(name === "vars" ? Object.values(value ?? {}) : value),
+  ]);
+  return Object.fromEntries(members);
 }
 
 /**

@@ -4,7 +4,6 @@ import { once } from "node:events";
 import { symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { readJson } from "../../process/files/read-json.ts";
 import { Problem } from "../../process/problem.ts";
 import { listenForStop } from "../../process/stop-signal.ts";
 import { BACKUP_STATUS_FILE } from "../../src/config/backup-status.ts";
@@ -32,6 +31,7 @@ import { markAsServed, refuseOutdatedPeers } from "./outdated-peers.ts";
 import { watchSettings } from "./settings-watch.ts";
 import { watchTokens } from "./token-watch.ts";
 import { transferLeadership } from "./transfer-leadership.ts";
+import { inHostFiles } from "./unread-files.ts";
 
 /**
  * How long in-flight requests have to finish at shutdown. It is short because a stopping workerd leaves new
@@ -105,10 +105,7 @@ export async function serve(directory: string): Promise<void> {
     say(
       `warning: ${noTokensWarning([settings.public, settings.from ?? settings.peers[settings.replica] ?? settings.public])}`,
     );
-  refuseMisplaced(variables, `in ${file}`, {
-    "in host.json": readJson(join(directory, "host.json")),
-    ...inEnvironment(),
-  });
+  refuseMisplaced(variables, `in ${file}`, { ...inHostFiles(directory), ...inEnvironment() });
   // Parsing the settings has already reported the near misses.
   for (const unknown of unknownSettings(variables))
     if (unknown.meant === undefined) say(`warning: ${ignoredText(unknown)}`);

@@ -1,5 +1,5 @@
 /** Tests which unknown, empty and misplaced settings stop each reader of settings. test/install/preconditions.test.ts covers the installer. */
-import { appendFileSync, existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { appendFileSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
@@ -75,7 +75,7 @@ test("serve refuses a critical near miss before it starts the host", async () =>
 test("start refuses a critical setting that is empty, or that it wouldn't read", async () => {
   await troika("init", root);
   const start = () => localConfiguration(root, join(root, "scratch"));
-  appendFileSync(join(root, "wrangler.toml"), '\n[observability.logs]\nTENANTS = "separate"\n');
+  appendFileSync(join(root, "wrangler.toml"), '\n[notes.logs]\nTENANTS = "separate"\n');
   await expect(start()).rejects.toThrow("TENANTS is set outside [vars]");
   writeFileSync(join(root, ".dev.vars"), "TENANTS=");
   await expect(start()).rejects.toThrow("TENANTS is empty");
@@ -100,6 +100,17 @@ test("hosts init and serve refuse a critical setting in the environment, and ser
   writeFileSync(join(host, "variables.json"), '{"TENANTS":"separate","RETENTION_MS":""}');
   await expect(troika("serve", host)).rejects.toThrow("RETENTION_MS is empty");
   expect(existsSync(join(host, "run"))).toBe(false);
+});
+
+test.for([
+  ["in a .env file", ".env", () => "TENANTS=separate"],
+  ["in host.json", "host.json", (own: object) => JSON.stringify({ ...own, vars: { TENANTS: "separate" } })],
+] as const)("serve refuses a critical setting %s", async ([place, file, content]) => {
+  await troika("hosts", "init", root, "--name", "coordinator-1=https://127.0.0.1:9443");
+  const host = join(root, "coordinator-1");
+  const own = JSON.parse(readFileSync(join(host, "host.json"), "utf8"));
+  writeFileSync(join(host, file), content(own));
+  await expect(troika("serve", host)).rejects.toThrow(`TENANTS is set ${place}`);
 });
 
 test("startCluster refuses any unknown name", async () => {

@@ -39,6 +39,21 @@ async function installServer(): Promise<void> {
   await writePrivate(machine.disk, { "backup.jsonl": JSON.stringify({ type: "export", cluster_id }) });
 }
 
+test("an upgrade stops before the restart for a setting that serve would refuse", async () => {
+  await installServer();
+  const upgrade = (Environment = "") => {
+    const run = async (...words: string[]) => (words.includes("--property=Environment") ? Environment : "");
+    return captureOutput(() => installHost({ ...machine, run }, { dryRun: true, force: true }));
+  };
+  await expect(upgrade("TENANTS=separate")).rejects.toThrow(
+    "TENANTS is set in the environment of troika.service",
+  );
+  expect(await upgrade("TENANTS=shared")).toContain("dry run");
+  const path = join(machine.paths.host, "host.json");
+  writeFileSync(path, JSON.stringify({ ...JSON.parse(readFileSync(path, "utf8")), TENANTS: "separate" }));
+  await expect(upgrade()).rejects.toThrow("TENANTS is set in host.json");
+});
+
 test("neither installer replaces another cluster's backup job", async () => {
   const { root, paths, disk } = machine;
   const port = await freePort();
@@ -56,7 +71,7 @@ test("neither installer replaces another cluster's backup job", async () => {
   const refusal = `already backs up the cluster at ${first}`;
   const installing = (name: string) => installBackup(machine, join(disk, name), join(root, name), undefined);
   await expect(installing("other")).rejects.toThrow(refusal);
-  await expect(planInstallation(root, { publicName: ["localhost"], backupTo: disk })).rejects.toThrow(
+  await expect(planInstallation(machine, { publicName: ["localhost"], backupTo: disk })).rejects.toThrow(
     refusal,
   );
   await expect(installing("grown")).rejects.toThrow("Create a new token directory");

@@ -106,6 +106,8 @@ export function fakeMachine({ runner }: { readonly runner?: HostRunner } = {}): 
     stop,
     async run(...words) {
       const [command, unit = ""] = [words.join(" "), words.at(-1)];
+      // Asking for a service's environment changes nothing, so it isn't a step to record or interrupt.
+      if (/^systemctl show.*environment/i.test(command)) return "";
       machine.visible.push(command);
       if (/^systemctl (re)?start/.test(command)) await restart(unit);
       if (/^systemctl (stop|disable --now)/.test(command)) await stop(unit);

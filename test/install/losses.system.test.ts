@@ -173,8 +173,8 @@ test.runIf(process.platform === "linux")("tokens that are created concurrently a
 });
 
 test("a restore can be rerun after a new backup has archived or replaced its export", async () => {
-  const { root, disk } = machine;
-  const plan = () => planInstallation(root, { restore: disk, backupTo: disk });
+  const { disk } = machine;
+  const plan = () => planInstallation(machine, { restore: disk, backupTo: disk });
   await markRestored([]);
   expect(await plan()).toMatchObject({ type: "refill", folder: disk });
   await troika("backup", disk, "--keep", "7", "--url", await exporting(head(clusterId, "next")));
@@ -186,14 +186,14 @@ test("a restore can be rerun after a new backup has archived or replaced its exp
 });
 
 test("a server that was restored from a surviving host's export takes over the usual backup directory", async () => {
-  const { root, disk } = machine;
+  const { disk } = machine;
   await markRestored([]);
   mkdirSync(join(disk, "saved"));
   renameSync(join(disk, "backup.jsonl"), join(disk, "saved/backup.jsonl"));
   saveExport(head("old", "older"));
-  expect((await planInstallation(root, { backupTo: disk })).backup?.folder).toBe(disk);
+  expect((await planInstallation(machine, { backupTo: disk })).backup?.folder).toBe(disk);
   saveExport(head("another", "older"));
-  await expect(planInstallation(root, { backupTo: disk })).rejects.toThrow("another cluster");
+  await expect(planInstallation(machine, { backupTo: disk })).rejects.toThrow("another cluster");
 });
 
 test.each(["both have", "a proxy has"])(
@@ -210,7 +210,7 @@ test.each(["both have", "a proxy has"])(
     if (who === "a proxy has")
       for (const type of ["key", "pem"]) rmSync(join(machine.paths.host, `tls/public.${type}`));
     await markRestored([url]);
-    const plan = () => planInstallation(machine.root, { backupTo: machine.disk });
+    const plan = () => planInstallation(machine, { backupTo: machine.disk });
     // The restored server isn't running yet, so whatever responds at the old URL must be a different server.
     await expect(plan()).rejects.toThrow("still responds");
     const own = createServer({ key, cert }, (_, response) => response.end(health("new")));
