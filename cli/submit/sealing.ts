@@ -100,7 +100,7 @@ export async function sealingOf(
 
 /**
  * Describes why an input mustn't be sent: the user has given a sign of sealing, but neither the command nor the input
- * itself seals it. Built-in circuits can't be sealed. An empty variable counts, as an empty `--seal` does.
+ * itself seals it. Built-in circuits can't be sealed. An empty TROIKA_SEAL counts, as an empty `--seal` does.
  */
 export function unsealedMistake(
   given: object,
@@ -110,8 +110,10 @@ export function unsealedMistake(
   if (flags.seal !== undefined || circuit.source === "built-in" || isSealed(given)) return undefined;
   if (flags.identity !== undefined)
     return "would be sent unencrypted, although --identity is given. Add --seal RECIPIENT, or remove --identity";
-  if ((process.env.TROIKA_SEAL ?? "off") === "off") return undefined;
-  return "would be sent unencrypted, although TROIKA_SEAL is set. Add --seal RECIPIENT, or set TROIKA_SEAL=off";
+  const { TROIKA_SEAL, TROIKA_IDENTITY_FILE } = process.env;
+  if (TROIKA_SEAL === "off" || (TROIKA_SEAL === undefined && !TROIKA_IDENTITY_FILE)) return undefined;
+  const sign = TROIKA_SEAL === undefined ? "TROIKA_IDENTITY_FILE" : "TROIKA_SEAL";
+  return `would be sent unencrypted, although ${sign} is set. Add --seal RECIPIENT, or set TROIKA_SEAL=off`;
 }
 
 export async function sealFiles(paths: NamedPaths): Promise<Readonly<Record<string, SealedFile>>> {

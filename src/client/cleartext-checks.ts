@@ -5,7 +5,9 @@
  * and never causes more to be revealed.
  */
 import type { PublicSignals } from "../proofs/systems/clear-signals.ts";
+import { encodeBody, invalidValue } from "./encode.ts";
 import { ignoring } from "./errors.ts";
+import { checkStoredTask } from "./node-fetch.ts";
 
 export interface CircuitSignals {
   readonly signals: PublicSignals;
@@ -59,7 +61,7 @@ export function createCleartextCheck<Options>(
   return async (tasks, options) => {
     const seen = new Set<string>();
     for (const task of Array.isArray(tasks) ? tasks : []) {
-      const check = cleartextChecks.get(task?.sealed);
+      const check = cleartextChecks.get(task?.sealed) ?? checkStoredTask(task, encodeBody, invalidValue);
       if (!check) continue;
       const { circuit } = task;
       if (!seen.has(circuit) && performance.now() >= (known.get(circuit)?.until ?? 0)) {
@@ -67,6 +69,7 @@ export function createCleartextCheck<Options>(
         const current = await read(circuit, options).catch(ignoring("circuit-unknown"));
         if (current && !current.retired)
           known.set(circuit, {
+            ...current,
             signals: current.signals ?? [],
             is_noir: current.abi !== undefined,
             until: performance.now() + CACHE_MS,

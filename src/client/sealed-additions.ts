@@ -1,5 +1,6 @@
 /** Refuses what was added to a body after `seal`, because the envelope doesn't protect it. */
-import { encodeBody, notSent } from "./encode.ts";
+import { encodeBody, invalidValue, notSent } from "./encode.ts";
+import { checkSealedFields } from "./sealed-fields.ts";
 
 type FileIdentity = Readonly<Record<"file_id" | "sha256", string>>;
 
@@ -8,6 +9,7 @@ export function additionCheckOf(clear: object, sealedFiles: readonly FileIdentit
   const allowedInputs = [encodeBody(clear), "{}"];
   const allowedFiles = sealedFiles.map(({ file_id, sha256 }) => ({ file_id, sha256 }));
   return (body) => {
+    checkSealedFields(body, invalidValue);
     const { input, files } = Object(body);
     if (!allowedInputs.includes(encodeBody(input ?? {})))
       throw notSent(

@@ -218,13 +218,14 @@ describe("a mistake that would go unnoticed", () => {
 
   test.each(["program", "raw"])("%s refuses a request in the place of its input", async (circuit) => {
     const condition = { prefix: "0x01" };
-    for (const input of [{ input: { block: 1 }, expect: condition }, { expect: condition }])
-      expect(await refusal(circuit, { input })).toContain("input.expect would be passed to the prover");
     for (const input of [
-      { input: { block: 1 } },
-      { input: {}, expect: { total: 3 } },
+      { input: { block: 1 }, expect: condition },
+      { expect: condition },
       { n: 1, expect: condition },
+      { tags: ["u"], expect: condition },
     ])
+      expect(await refusal(circuit, { input })).toContain("input.expect would be passed to the prover");
+    for (const input of [{ input: { block: 1 } }, { input: {}, expect: { total: 3 } }])
       expect((await submit(circuit, { input })).status).toBe(202);
   });
 

@@ -314,15 +314,18 @@ test("unsupported uses of sealing are rejected with a reason, and mistakes don't
     ["echo", { sealed: { recipient, envelope: "{}" } }, /armored age file/],
     ["strict", { input: {} }, /only sealed tasks/],
   ];
-  for (const [circuit, body, reason] of refused) {
-    const response = await fetch(`${cluster.url}/api/v1/tasks/${circuit}`, {
+  // Bypass the client, which refuses some of these before the router sees them.
+  const post = (path: string, body: object) =>
+    fetch(`${cluster.url}/api/v1/tasks/${path}`, {
       method: "POST",
       headers: { "content-type": "application/json" },
       body: JSON.stringify(body),
     });
+  for (const [circuit, body, reason] of refused) {
+    const response = await post(circuit, body);
     expect([response.status, await response.text()]).toEqual([400, expect.stringMatching(reason)]);
-    const { items } = await client.tasks.batch([{ circuit, input: {}, ...body }]);
-    expect(JSON.stringify(items)).toMatch(reason);
+    const batch = await post("batch", { items: [{ circuit, input: {}, ...body }] });
+    expect(JSON.stringify(Object(await batch.json()).items)).toMatch(reason);
   }
   expect(await client.tasks.submit("strict", { sealed })).toMatchObject({ status: "pending" });
 
@@ -356,6 +359,9 @@ test("submit sends nothing unsealed once --identity or TROIKA_SEAL is given", as
   const forms = [[input], ["--each", lines], ["--file", `data=${lines}`]];
   for (const form of forms)
     expect(await submit("echo", ...form, "--out", out, "--identity", key)).toContain("although --identity");
+  vi.stubEnv("TROIKA_IDENTITY_FILE", key);
+  for (const form of forms)
+    expect(await submit("echo", ...form, "--no-wait")).toContain("although TROIKA_IDENTITY_FILE");
   for (const value of [recipient, ""]) {
     vi.stubEnv("TROIKA_SEAL", value);
     for (const form of forms)
@@ -366,6 +372,17 @@ test("submit sends nothing unsealed once --identity or TROIKA_SEAL is given", as
   expect(await submit("merkle", '{"leaves":["5"]}', "--no-wait")).toContain("pending");
   vi.stubEnv("TROIKA_SEAL", "off");
   expect(await submit("echo", '{"open":1}', "--no-wait")).toContain("pending");
+});
+
+test("submit uploads only age files for a request that is sealed already", async () => {
+  const { troika, written } = setting;
+  const byHand = JSON.stringify(await sealEcho({}));
+  const submit = async (content: string) =>
+    (await troika("submit", "echo", byHand, "--file", `data=${written("attached", content)}`, "--no-wait"))
+      .text;
+  for (const plain of [SECRET, ""]) expect(await submit(plain)).toContain("isn't encrypted with age");
+  for (const encrypted of ["age-encryption.org/v1\n", await encryptText("data", recipient)])
+    expect(await submit(encrypted)).toContain("pending");
 });
 
 test("the client refuses an input or a file that was added after seal", async () => {

@@ -3,9 +3,10 @@
 
 import * as z from "zod";
 import { InvalidField } from "../../inputs/invalid-field.ts";
+import { refuseMisplacedExpect } from "../../inputs/misplaced-expect.ts";
 import { Malformed } from "../../verification/malformed.ts";
 import { inOneStep } from "../../verification/steps.ts";
-import { commonFields, inputObject, refuseWrappedRequest } from "../fields.ts";
+import { commonFields, inputObject } from "../fields.ts";
 import type { ProofSystem } from "../system.ts";
 
 const definition = z.strictObject({ system: z.literal("external"), ...commonFields });
@@ -25,7 +26,7 @@ export const external: ProofSystem<typeof definition> = {
   signalCount: () => 0,
   capability: () => "files",
   statement(_, { input, expect }) {
-    refuseWrappedRequest(input);
+    refuseMisplacedExpect(input);
     if (expect !== undefined)
       throw new InvalidField(
         "expect",

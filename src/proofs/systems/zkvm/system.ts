@@ -4,11 +4,12 @@
 import * as z from "zod";
 import type { CanonicalInput } from "../../inputs/canonical.ts";
 import { InvalidField } from "../../inputs/invalid-field.ts";
+import { refuseMisplacedExpect } from "../../inputs/misplaced-expect.ts";
 import { difference } from "../../verification/expected.ts";
 import { Malformed } from "../../verification/malformed.ts";
 import type { Narrowing } from "../../verification/narrowing.ts";
 import { inOneStep, type Steps } from "../../verification/steps.ts";
-import { INPUT_BYTES_MAX, inputFile, inputObject, refuseWrappedRequest } from "../fields.ts";
+import { INPUT_BYTES_MAX, inputFile, inputObject } from "../fields.ts";
 import type {
   Accepted,
   Findings,
@@ -134,10 +135,8 @@ function programStatement({ input, expect }: TaskRequest): RegisteredStatement {
       `refers to a file, so it must have exactly these fields: url (https), sha256 (64 lowercase hexadecimal digits) and bytes (at most ${INPUT_BYTES_MAX})`,
     );
   }
-  if (expect === undefined) {
-    refuseWrappedRequest(input);
-    return { public_inputs: [] };
-  }
+  refuseMisplacedExpect(input);
+  if (expect === undefined) return { public_inputs: [] };
   const { data, error } = expectedPublicValues.safeParse(expect);
   if (data === undefined) {
     const [issue] = error.issues;
