@@ -28,7 +28,12 @@ beforeEach(() => {
     vi.spyOn(console, stream).mockImplementation((line) => void printed.push(line));
   for (const name of ["TROIKA_URL", "TROIKA_TOKEN", "TROIKA_TOKEN_FILE"]) vi.stubEnv(name, "");
   // One body serves as the response to each of the version check's requests.
-  const body = { members: [{ node_id: "one" }], node_id: "one", replicas: [{ version: VERSION }] };
+  const body = {
+    members: [{ node_id: "one" }],
+    node_id: "one",
+    replicas: [{ version: VERSION }],
+    findings: [],
+  };
   vi.spyOn(globalThis, "fetch").mockImplementation(async () => Response.json(body));
 });
 afterEach(() => {
