@@ -1,10 +1,11 @@
 /** A Worker that proves statements about its users' private data, and erases a user on request. */
 import { ClientError, parseExactJson } from "troika/client";
 import { type Check, type Env, sql } from "./env.ts";
-import { eraseTasks, eraseUser } from "./erasure.ts";
+import { eraseTasks, eraseUser, findObstacle } from "./erasure.ts";
 import { checkOrder, placeOrder, readOrder } from "./orders.ts";
 
-const ROUTE = /^\/users\/([\w-]{1,64})(?:\/orders\/([\w-]{1,64}))?$/;
+const ROUTE = /^\/users\/([^/]+)(?:\/orders\/([^/]+))?$/;
+const ID = /^[\w-]{1,64}$/;
 /** Sealing adds a third, and the cluster accepts 1 MiB. Send larger inputs as sealed files. */
 const INPUT_BYTES_MAX = 700_000;
 const RETRY_DELAY_S = 30;
@@ -56,8 +57,19 @@ async function putOrder(request: Request, env: Env, user: string, id: string): P
 
 /** Responds with 204 once everything is erased, or with 202 if the cluster's part has to wait. */
 async function deleteUser(env: Env, user: string): Promise<Response> {
-  const tag = await eraseUser(env, user);
-  if (tag === undefined) return problem(404, "there is no such user");
+  const found = await sql(env, "SELECT tag FROM users WHERE id = ?", user).first<{ tag: string }>();
+  if (found === null) return problem(404, "there is no such user");
+  const { tag } = found;
+  // Check before erasing the ID, so that a retry doesn't get a 404. After an outage, `eraseTasks` checks again.
+  const obstacle = await findObstacle(env, tag).catch(() => undefined);
+  if (obstacle) {
+    console.error(obstacle);
+    return problem(
+      503,
+      "nothing was erased, because the service is misconfigured: send the request again later",
+    );
+  }
+  await eraseUser(env, tag);
   try {
     await eraseTasks(env, tag);
     return new Response(null, { status: 204 });
@@ -87,6 +99,8 @@ export default {
   async fetch(request, env) {
     // Authenticate the caller here, and check that they may act for this user.
     const [, user, id] = ROUTE.exec(new URL(request.url).pathname) ?? [];
+    if ([user, id].some((part) => part && !ID.test(part)))
+      return problem(400, "an ID must have 1 to 64 characters from A-Z, a-z, 0-9, _ and -");
     if (user && id && request.method === "PUT") return putOrder(request, env, user, id);
     if (user && id && request.method === "GET") return getOrder(env, user, id);
     if (user && !id && request.method === "DELETE") return deleteUser(env, user);
@@ -108,7 +122,7 @@ export default {
     }
   },
 
-  /** The sweep recovers from crashes, lost messages and restores. It only sends messages, so no order can stop it. */
+  /** The sweep recovers from crashes, lost messages, broken provers and restores. No order can stop it. */
   async scheduled(_controller, env) {
     await sendEach(env, "SELECT tag AS erased_tag FROM users WHERE id IS NULL AND tag > ? ORDER BY tag", "");
     await sendEach(

@@ -15,7 +15,8 @@ interface Outcome {
   readonly error?: string | undefined;
 }
 
-const FAILURES = ["failed", "cancelled", "expired"];
+/** After these errors, the same envelope can never be proved. Any other error may be a broken machine's fault. */
+const FINAL_ERRORS = /^(invalid-input|envelope-.*|result-to-missing|wrong-registration|wasm-mismatch)$/;
 
 /** Returns an order with its proof, or undefined if there is no such order. It never includes the input. */
 export async function readOrder(env: Env, user: string, id: string) {
@@ -72,8 +73,25 @@ async function end(env: Env, number: number, outcome: Outcome): Promise<void> {
   ).run();
 }
 
+/** Fails an order if the cluster will never accept its task, and rethrows any other error. */
+async function endIfRejected(env: Env, number: number, circuit: string, error: unknown): Promise<void> {
+  if (!(error instanceof ClientError)) throw error;
+  const isOutdated = error.code === "circuit-retired" && circuit !== env.CIRCUIT;
+  // An outage or a mistake in our configuration leaves the order open, so that it succeeds after the repair.
+  if (error.kind !== "input" && !isOutdated) throw error;
+  await end(env, number, { status: "failed", error_code: error.code, error: error.message });
+}
+
 /** Submits an open order's task, and returns its ID. The same envelope always gives the same task. */
 async function submit(env: Env, number: number): Promise<string | undefined> {
+  // Record the submission first, because it can create a task even if we never get the response.
+  const { token } = await troika(env).session();
+  await sql(
+    env,
+    "INSERT OR IGNORE INTO submissions SELECT tag, ?, circuit FROM orders WHERE number = ?",
+    token,
+    number,
+  ).run();
   // Read the input only now, because its task may be missing for the very reason that its user was erased.
   const order = await sql(
     env,
@@ -94,11 +112,7 @@ async function submit(env: Env, number: number): Promise<string | undefined> {
     ).run();
     return task_id;
   } catch (error) {
-    if (!(error instanceof ClientError)) throw error;
-    const isOutdated = error.code === "circuit-retired" && order.circuit !== env.CIRCUIT;
-    // An outage or a mistake in our configuration leaves the order open, so that it succeeds after the repair.
-    if (error.kind !== "input" && !isOutdated) throw error;
-    await end(env, number, { status: "failed", error_code: error.code, error: error.message });
+    await endIfRejected(env, number, order.circuit, error);
     return undefined;
   } finally {
     // If the user was erased during the submission, the erasure may have missed this task.
@@ -136,6 +150,13 @@ export async function checkOrder(
   const task = (await findTask(env, order.task_id)) ?? (await findTask(env, await submit(env, order.number)));
   if (task === undefined) return;
   const { status, proof, public_inputs, error_code = status, error } = task;
-  if (status === "completed") await end(env, order.number, { status, proof, public_inputs });
-  if (FAILURES.includes(status)) await end(env, order.number, { status: "failed", error_code, error });
+  if (status === "completed") return end(env, order.number, { status, proof, public_inputs });
+  if (status === "cancelled" || (status === "failed" && FINAL_ERRORS.test(error_code)))
+    return end(env, order.number, { status: "failed", error_code, error });
+  // Leave the retry to the sweep. If the task's own message caused it, a broken machine would keep us in a loop.
+  if ((status !== "failed" && status !== "expired") || column === "task_id") return;
+  console.error(`retrying task ${task.task_id} after the error ${error_code}`);
+  await troika(env)
+    .tasks.retry(task.task_id)
+    .catch((thrown) => endIfRejected(env, order.number, task.circuit, thrown));
 }

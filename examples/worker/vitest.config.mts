@@ -8,6 +8,9 @@ export default defineConfig({
       miniflare: {
         bindings: {
           MIGRATIONS: await readD1Migrations("migrations"),
+          // The tests use the circuit that test/cluster.mts registers, whatever wrangler.toml says.
+          CIRCUIT: "factors-v1",
+          PUBLIC_INPUTS: ["n"],
           POOL_KEY: inject("poolKey"),
           TROIKA_LOCAL_URL: "http://localhost",
         },

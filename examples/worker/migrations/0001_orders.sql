@@ -26,3 +26,11 @@ CREATE TABLE orders (
 );
 CREATE INDEX orders_by_task ON orders (task_id);
 CREATE INDEX open_orders ON orders (number) WHERE status = 'open';
+
+-- The token names and circuits under which a user may have tasks. An erasure must be able to see all of them.
+CREATE TABLE submissions (
+  tag TEXT NOT NULL REFERENCES users (tag) ON DELETE CASCADE,
+  token_name TEXT NOT NULL,
+  circuit TEXT NOT NULL,
+  PRIMARY KEY (tag, token_name, circuit)
+);

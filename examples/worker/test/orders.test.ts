@@ -38,6 +38,15 @@ const through = (fetch: (url: string, init: RequestInit) => Promise<Response>): 
 });
 const outage = through(() => Promise.reject(new Error("Network connection lost.")));
 
+/** Returns bindings with which a canceled task looks as if it had failed with this code. */
+const failingWith = (code: string): Env =>
+  through(async (url, init) => {
+    const response = await env.TROIKA.fetch(url, init);
+    const task = await response.json<{ status?: string }>();
+    const failure = task.status === "cancelled" && { status: "failed", error_code: code };
+    return Response.json({ ...task, ...failure }, { status: response.status });
+  });
+
 /** Returns bindings with which `act` runs while the first matching call is on its way to the cluster. */
 function during(method: string, act: () => Promise<unknown>): Env {
   let acted: Promise<unknown> | undefined;
@@ -87,6 +96,17 @@ async function finished(user: string): Promise<Order> {
   return read(user);
 }
 
+/** Places an order, cancels its task before a pool can take it, and returns the task's ID. */
+async function cancelled(user: string, given: Env = env): Promise<string> {
+  await circuits.pause(given.CIRCUIT);
+  await put(user, VALID, given);
+  await deliver();
+  const { task_id } = await read(user);
+  await tasks.cancel(task_id);
+  await circuits.resume(given.CIRCUIT);
+  return task_id;
+}
+
 async function deleteAllTasks(): Promise<void> {
   for (const action of ["cancel", "delete"] as const)
     await tasks.bulk({ action, filter: { created_after: new Date(0).toISOString() } });
@@ -129,6 +149,12 @@ test.for([
   expect((await send("GET", "/users/ann/orders/1")).status).toBe(404);
 });
 
+test("an invalid ID is refused with the rule, and doesn't look like an erased user", async () => {
+  const tooLong = send("GET", `/users/ann/orders/${"1".repeat(65)}`);
+  for (const response of await Promise.all([put("ann@example.com"), erase("ann@example.com"), tooLong]))
+    expect([response.status, await response.text()]).toEqual([400, expect.stringContaining("1 to 64")]);
+});
+
 test("an order that can never succeed fails with its reason, and the sweep recovers the later ones", async () => {
   await put("outside", { ...VALID, n: "9".repeat(80) });
   await put("untrue", { ...VALID, n: "7" });
@@ -159,6 +185,16 @@ test("an outage or a wrong configuration fails no order", async () => {
   expect(await finished("ann")).toMatchObject({ status: "completed" });
 });
 
+test("a broken proving machine fails no order, and only the sweep retries its task", async () => {
+  const task_id = await cancelled("ann");
+  for (const code of ["given-up", "no-capable-worker", "exit-1"]) {
+    expect(await deliver(failingWith(code), [{ task_id }])).toBe(0);
+    expect([(await read("ann")).status, (await tasks.get(task_id)).status]).toEqual(["open", "cancelled"]);
+  }
+  await sweep(failingWith("given-up"));
+  expect(await finished("ann")).toMatchObject({ status: "completed", task_id });
+});
+
 test("the sweep replaces a task that the cluster has lost", async () => {
   await circuits.pause(env.CIRCUIT);
   await put("ann");
@@ -169,16 +205,18 @@ test("the sweep replaces a task that the cluster has lost", async () => {
   expect(await finished("ann")).toMatchObject({ status: "completed" });
 });
 
-test("an order keeps its circuit, and fails if that is retired before it was submitted", async () => {
+test("an order keeps its circuit, and fails if that is retired before it was proved", async () => {
   const before = { ...env, CIRCUIT: "factors-v0" };
   await put("early", VALID, before);
   await deliver();
   expect(await finished("early")).toMatchObject({ status: "completed", circuit: "factors-v0" });
+  await cancelled("broken", before);
   await put("late", VALID, before);
   await circuits.retire("factors-v0");
-  expect(await sweep(before)).toBe(1);
-  await sweep();
-  expect(await read("late")).toMatchObject({ status: "failed", error_code: "circuit-retired" });
+  expect(await sweep({ ...failingWith("exit-1"), CIRCUIT: "factors-v0" })).toBe(2);
+  await sweep(failingWith("exit-1"));
+  for (const user of ["broken", "late"])
+    expect(await read(user)).toMatchObject({ status: "failed", error_code: "circuit-retired" });
 });
 
 test("erasing a user removes their orders and tasks, but not another user's with the same input", async () => {
@@ -202,7 +240,7 @@ test("an erasure during the check of an order keeps its input from being submitt
     return erasing.TROIKA.fetch(url, init);
   });
   expect(await sweep(watched)).toBe(0);
-  expect([calls, await allTasks()]).toEqual([["GET"], []]);
+  expect([calls, await allTasks()]).toEqual([["GET", "GET"], []]);
 });
 
 test("an erasure while an order is sealed or submitted leaves nothing behind", async () => {

@@ -1,6 +1,6 @@
 /**
  * Runs a real cluster with tokens and a pool. The test inside workerd can't start processes, so it asks a small
- * server to take a backup, or to restore that backup into a new cluster.
+ * server to create a token, to take a backup, or to restore that backup into a new cluster.
  */
 import { execFile } from "node:child_process";
 import { createHash } from "node:crypto";
@@ -29,7 +29,7 @@ export default async function setUp(project: TestProject) {
   const directory = await mkdtemp(join(tmpdir(), "troika-orders-"));
   const [TROIKA_IDENTITY_FILE, backup] = [join(directory, "pool.key"), join(directory, "backup")];
   await writeFile(TROIKA_IDENTITY_FILE, identity, { mode: 0o600 });
-  const variables = { REPLICAS: "1", TROIKA_TOKENS };
+  const variables = { REPLICAS: "1", TENANTS: "separate", TROIKA_TOKENS };
   const start = () => startCluster({ pool: { TROIKA_IDENTITY_FILE }, variables, token: TOKENS.operator });
   let cluster = await start();
   await cluster.addCircuit("factors-v1", { wasm: "circuit/factors.wasm", zkey: "circuit/factors.zkey" });
@@ -40,6 +40,7 @@ export default async function setUp(project: TestProject) {
   }
 
   async function perform(path?: string): Promise<string> {
+    if (path?.startsWith("/token/")) return (await run("token", ...path.split("/").slice(2))).stdout.trim();
     if (path === "/backup") await run("backup", backup);
     if (path === "/restore") {
       await cluster.close();

@@ -195,3 +195,56 @@ test(`each order ends once, and nothing of an erased user remains (seed ${given.
   expect(orders.filter(({ status }) => status === "completed")).not.toEqual([]);
   expect(await rows("SELECT number FROM endings GROUP BY number HAVING count(*) > 1")).toEqual([]);
 });
+
+const ROTATE = "--rotate/--overlap/0/--circuits";
+
+test.for([
+  ["limited", `limited/${ROTATE}/factors-v2,factors.v1,factors`],
+  ["renamed", "other/submitter"],
+] as const)("a %s token that can't see a user's task never reports it as erased", async ([name, change]) => {
+  const logged = vi.spyOn(console, "error").mockImplementation(() => {});
+  await applyD1Migrations(DB, given.MIGRATIONS);
+  await control("/");
+  hasFaults = false;
+  let token = "";
+  async function useToken(args: string): Promise<void> {
+    const response = await fetch(`${given.CONTROL_URL}/token/${args}`);
+    token = await response.text();
+    expect(response.status, token).toBe(200);
+  }
+  async function run(job: (env: Env) => Promise<unknown>): Promise<void> {
+    scheduler.start(() => job({ ...environment(), TROIKA_TOKEN: token }));
+    await scheduler.drain();
+  }
+  async function send(method: string, path: string, changes?: Partial<Env>): Promise<number> {
+    const body = method === "PUT" ? '{"n": 6, "a": 2, "b": 3}' : undefined;
+    let status = 0;
+    await run(async (env) => {
+      const sent = new Request(`https://orders/users/${name}${path}`, { method, body });
+      ({ status } = await worker.fetch(sent, { ...env, ...changes }));
+    });
+    return status;
+  }
+  /** Delivers a message, and returns whether the consumer acknowledged it. */
+  async function handles(body: Check | undefined): Promise<boolean> {
+    const ack = vi.fn();
+    const batch = { messages: [{ id: "message", body, ack, retry() {} }] } as unknown as MessageBatch<Check>;
+    await run((env) => worker.queue(batch, env));
+    return ack.mock.calls.length > 0;
+  }
+
+  await useToken(`${name}/submitter`);
+  expect([await send("PUT", "/orders/1"), await handles(queue.pop())]).toEqual([201, true]);
+  const [{ tag = "" } = {}] = await rows(`SELECT tag FROM users WHERE id = '${name}'`);
+
+  await useToken(change);
+  expect([await send("DELETE", ""), await send("DELETE", "")]).toEqual([503, 503]);
+  expect(logged).toHaveBeenLastCalledWith(expect.stringContaining(`named ${name} that covers ${CIRCUIT}`));
+  const TROIKA = { fetch: () => Promise.reject(new Error("Network connection lost.")) } as unknown as Fetcher;
+  expect([await send("DELETE", "", { TROIKA }), await handles({ erased_tag: tag })]).toEqual([202, false]);
+  expect(await exported()).toContain(tag);
+
+  await useToken(`${name}/${ROTATE}/other,factors-*`);
+  expect(await handles({ erased_tag: tag })).toBe(true);
+  expect(await exported()).not.toContain(tag);
+});
