@@ -51,3 +51,25 @@ test("a leader whose R2 and Queue calls never end keeps its term, and later rest
   hangs = false;
   await group.time.until("the backlog is cleared", 5 * MINUTE, () => done.size === FILE_IDS.length + 1);
 });
+
+test("one lost response from the Queue costs one retry, and never a restart", async () => {
+  let sends = 0;
+  const FINISHED = { sendBatch: () => (sends++ === 0 ? new Promise(() => {}) : Promise.resolve()) };
+  group = await Group.founded({
+    production: true,
+    variables: { FINISHED, PROFILE: "cloudflare", SLEEP_AFTER_MS: "0" } as never,
+  });
+  async function finish(task_id: string): Promise<void> {
+    await group.apply({ type: "submit-task", task: taskOf({ task_id }) });
+    await group.apply({ type: "cancel-task", task_id });
+    await group.time.pass(1.5 * MINUTE);
+  }
+  const { term, leader } = group.seen;
+  await finish("one");
+  expect(sends).toBe(2);
+
+  await group.time.pass(10 * MINUTE);
+  await finish("two");
+  expect(sends).toBe(3);
+  expect(group.seen).toMatchObject({ term, leader });
+});
