@@ -8,6 +8,7 @@ import {
 } from "../../src/router/request/body-memory.ts";
 import { WAIT_MS, WAITERS_MAX } from "../../src/router/request/memory-budget.ts";
 import { ABANDONED_MS } from "../../src/router/request/memory-order.ts";
+import { readWhenFinished } from "../../src/router/routes/task-waits.ts";
 
 const MIB = 1_048_576;
 const BUDGET_BYTES = 8 * MIB;
@@ -332,7 +333,7 @@ it("a heavy body counts for as long as its request runs, and a light one needs n
 
 it("waits share the parked budget until they end, but never shorten a worker's pull", async () => {
   const waits = Array.from({ length: 300 }, () => new BodyMemory(budgets, false));
-  expect(waits.filter((wait) => wait.parkWait())).toHaveLength(209);
+  expect(waits.filter((wait) => wait.parkWait())).toHaveLength(157);
   await pass(10 * ABANDONED_MS);
   expect(new BodyMemory(budgets, false).parkWait()).toBe(false);
   const pull = new BodyMemory(budgets, true);
@@ -340,6 +341,33 @@ it("waits share the parked budget until they end, but never shorten a worker's p
   expect(pull.sleepMs(25_000)).toBe(25_000);
   waits[0]?.release();
   expect(new BodyMemory(budgets, false).parkWait()).toBe(true);
+});
+
+function fillWithWaits(): void {
+  while (new BodyMemory(budgets, false).parkWait());
+}
+
+it("waits leave space to park other bodies", async () => {
+  fillWithWaits();
+  expect((await weighed(500_000)).memory.park()).toBe(true);
+});
+
+it("a wait for which there is no memory pauses only if nothing is ready, and then reads again", async () => {
+  fillWithWaits();
+  const ended: string[] = [];
+  let reads = 0;
+  const cluster = { extend() {}, read: async () => ({ ok: true, value: { result: reads++ } }) };
+  for (const state of ["open", "ready"]) {
+    const context = { cluster, configuration: {}, memory: new BodyMemory(budgets, false) } as never;
+    const options = { consistency: "linearizable", wait_ms: 25_000 } as const;
+    void readWhenFinished(context, { type: "task", task_id: "id" }, options, () => state === "open").then(
+      () => ended.push(state),
+    );
+  }
+  await pass(4_999);
+  expect([ended, reads]).toEqual([["ready"], 2]);
+  await pass(1);
+  expect([ended, reads]).toEqual([["ready", "open"], 3]);
 });
 
 it("a parked body is out of the way, and counts toward a budget of its own", async () => {

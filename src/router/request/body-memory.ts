@@ -18,6 +18,8 @@ const LIGHT_WEIGHT_MAX = 4 * 1_024;
 const SPARE_WEIGHT = 1_048_576;
 /** What a long poll weighs while a replica holds it. It takes about 20 kB. */
 const WAIT_WEIGHT = 10_000;
+/** Long polls leave this much of `parked` for bodies. */
+const PARKED_SPARE_WEIGHT = 512 * 1_024;
 /** How long a request may sleep while its body is in other requests' way. */
 const UNPARKED_SLEEP_MS = 1_000;
 
@@ -148,6 +150,9 @@ export class BodyMemory {
 
   /** Counts a long poll at a replica as parked. Returns false if there is no space for it. */
   parkWait(): boolean {
+    const withSpare = new Share(this.#budgets.parked, WAIT_WEIGHT + PARKED_SPARE_WEIGHT, this.#isWorker);
+    if (!withSpare.tryTake()) return false;
+    withSpare.release();
     const share = this.#share("parked", WAIT_WEIGHT);
     const isTaken = share.tryTake();
     if (isTaken) share.keep();
