@@ -97,7 +97,7 @@ function explanationsOf(worker: WorkerView): readonly string[] {
       if (circuit !== undefined) return `Accepts no tasks for ${circuit}: ${reason}`;
       return circuits.length === 0 ? `Accepts no tasks: ${reason}` : reason;
     }),
-    ...(failing === undefined ? [] : [failingText(failing)]),
+    ...(failing === undefined || failing.blames !== undefined ? [] : [failingText(failing)]),
   ];
 }
 

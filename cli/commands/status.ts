@@ -101,11 +101,13 @@ async function showStatus(target: TargetFlags): Promise<void> {
     ]),
   );
   console.log();
-  if (typeof workers === "string") {
-    print(`The list of workers is unavailable: ${workers}`);
-    return;
-  }
-  console.log(workerTable(workers));
+  if (typeof workers === "string") print(`The list of workers is unavailable: ${workers}`);
+  else console.log(workerTable(workers));
+  // These come last, so that scripts find the tables where they expect them.
+  const concerns = await overviewConcerns(client, clusterConcerns);
+  if (concerns.length === 0) return;
+  console.log();
+  printWithConcerns(concerns, [], target);
 }
 
 /** Prints only what needs attention, and fails if any of it is urgent. */

@@ -256,7 +256,7 @@ export const overview = z
       .array(z.string())
       .optional()
       .describe(
-        "Registered circuits that have never had a proof, and of which at least ten tasks have failed in the last day. Visible to those who see `tasks`.",
+        "Registered circuits whose `wasm` and `zkey` do not match, or that have no known proof and at least ten failed tasks in the last day. Visible to those who see `tasks`.",
       ),
     capacity: z
       .object({ total: count, used: count, available: count })

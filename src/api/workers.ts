@@ -453,13 +453,14 @@ export const workerView = z
       .object({
         failures: z.number(),
         final_errors: z.number().optional(),
+        blames: z.enum(["input", "circuit"]).optional(),
         task_id: z.string().optional(),
         error: z.string().optional(),
         error_code: errorCode,
       })
       .optional()
       .describe(
-        "Present if the machine appears to be broken. Counts the failed attempts since its last accepted proof. `final_errors` is how many of those failed their task permanently; the other tasks are waiting for a repair. The last task and its error are omitted if your token cannot read them.",
+        "Present if the machine appears to be broken. Counts the failed attempts since its last accepted proof. `final_errors` is how many of those failed their task permanently; the other tasks are waiting for a repair. `blames` is present if the last failure was due to an input or a circuit, and not to the machine. The last task and its error are omitted if your token cannot read them.",
       ),
     paused: z
       .object({ until: time, reason: z.string() })

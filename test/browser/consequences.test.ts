@@ -58,9 +58,9 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard", () => {
       await fail("vote", "invalid-input");
     }
     await page.goto("/dashboard");
-    await page.getByRole("heading", { name: "Every vote task has failed" }).waitFor();
+    await page.getByRole("heading", { name: "Every recent vote task has failed" }).waitFor();
     expect(await page.getByText("failed all recent tasks").count()).toBe(0);
-    await page.getByRole("link", { name: "Every vote task has failed" }).click();
+    await page.getByRole("link", { name: "Every recent vote task has failed" }).click();
     await page.waitForURL(/status=failed&circuit=vote/);
     await client.circuits.retire("vote");
   });

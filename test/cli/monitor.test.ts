@@ -77,6 +77,17 @@ test("a circuit that has never had a proof is blamed for its failures, but bad i
   expect(await urgent()).toEqual([]);
 });
 
+test("the check fails at a replica's own address, which can't show whether there is a quorum", async () => {
+  const cluster = await startCluster();
+  onTestFinished(() => cluster.stop());
+  await ready(cluster);
+  const url = `${cluster.url}/replicas/coordinator-3`;
+  expect(await outcomeOf("status", "--check", "--url", url)).toMatchObject({
+    output: expect.stringContaining("only one replica's view"),
+    failure: { exitCode: 1 },
+  });
+});
+
 test("a tenant is told that it can't see everything, even while no replica responds", async () => {
   const operator = "o".repeat(64);
   const tokens = JSON.stringify([tokenEntryOf(VIEWER, "viewer"), tokenEntryOf(operator, "operator")]);

@@ -131,6 +131,10 @@ test("the IDs and statuses that tasks prints after a burst work in other command
 test("workers and status start with the machines that need attention, and show one state for each", async () => {
   await workerFor("healthy", { gpu: "l4" }, ["merkle", "range", "preimage"]);
   const attempt = await workerFor("broken");
+  // Without a proof, the failures would be blamed on the circuit.
+  await client.tasks.submit("broken", { input: {} });
+  const proof = await client.files.upload(Buffer.from("1"));
+  await client.workers.complete((await attempt()).lease_id, { worker_id: "broken", proof });
   for (let n = 0; n < FAILING_THRESHOLD; n++) {
     await client.tasks.submit("broken", { input: { n } });
     await attempt({ error_code: "out-of-memory", message: TOO_LARGE, retryable: false });
@@ -156,7 +160,7 @@ test("workers and status start with the machines that need attention, and show o
     expect(table).toMatch(/^leaving +active, draining +0\/1 /m);
   }
   const check = await outcomeOf("status", "--check", "--url", cluster.url);
-  expect(check.output).toMatch(/^Every broken task has failed\.$/m);
+  expect(check.output).toMatch(/^broken failed all recent tasks\.$/m);
   expect(check.failure).toMatchObject({ message: "1 problem needs attention." });
   expect(await piped("status")).toMatch(/^REPLICA +ROLE +TERM +COMMIT +APPLIED +LOG +PARTITION +ADDRESS\n/);
   expect(await shown(80, "workers", "healthy")).toContain("Circuits: healthy, merkle, ");

@@ -264,7 +264,7 @@ test.each([false, true])("the headline isn't green while any finding is urgent (
     headline: "1 problem needs attention",
     detail: "Sending to the FINISHED Queue keeps failing. The cluster still works if 1 of 3 replicas fails.",
   });
-  expect(verdict({ asleep, failing_circuits: ["vote"] }).headline).toBe("Every vote task has failed");
+  expect(verdict({ asleep, failing_circuits: ["vote"] }).headline).toBe("Every recent vote task has failed");
 });
 
 test("a single replica is healthy, although it can't tolerate a failure", () => {

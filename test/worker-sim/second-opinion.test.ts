@@ -3,7 +3,6 @@
  * workers are stubs that report failures.
  */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
-import { isFlagged } from "../../src/api/failing-worker.ts";
 import { createClient } from "../../src/client/index.ts";
 import { UNCONFIRMED, WASM_ONLY } from "../../src/state-machine/rejections.ts";
 import { confirmsWrongWitness } from "../../worker-sim/prover/second-opinion.ts";
@@ -76,11 +75,6 @@ test("a pool that can't read a task's attempts still confirms a wrong witness wi
   expect(await isFinalAt("hidden-1", 1)).toBe(false);
   expect(await isFinalAt("hidden-1", 2)).toBe(false);
   expect(await isFinalAt("hidden-1", 5)).toBe(true);
-});
-
-test("a worker isn't shown as failing because of deferred mismatches", () => {
-  const failing = { failures: 100, error: "mismatch-deferred: the files don't match" };
-  expect(isFlagged({ state: "active", failing })).toBe(false);
 });
 
 describe("a reported wasm-mismatch", () => {

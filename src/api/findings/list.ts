@@ -57,8 +57,8 @@ const failingCircuits: Rule = ({ failing_circuits = [] }) =>
     urgent(
       "circuit-failing",
       circuit,
-      `Every ${circuit} task has failed`,
-      "The circuit has never had a proof. Check that its inputs and its files are for the same version.",
+      `Every recent ${circuit} task has failed`,
+      "Check that the circuit's files match each other and its inputs.",
     ),
   );
 
@@ -81,10 +81,16 @@ const lostPools: Rule = ({ fleet }) => {
   return title === undefined ? [] : [notice("pools-lost", CLUSTER, title, advice)];
 };
 
-/** This is urgent, so that a monitor with the wrong token doesn't take its short list for good news. */
-const partialView: Rule = ({ sees_all }) => {
-  const title = "This token can't see all tasks, so it can't tell whether any are stuck";
-  return sees_all ? [] : [urgent("partial-view", CLUSTER, title, "Use an operator's token.")];
+/** These are urgent, so that a monitor with the wrong token or address doesn't take a short list for good news. */
+const partialView: Rule = (facts) => {
+  const ofToken = "This token can't see all tasks, so it can't tell whether any are stuck";
+  const ofAddress = "This address shows only one replica's view, so it can't tell whether there is a quorum";
+  return [
+    ...(facts.sees_all ? [] : [urgent("partial-view", CLUSTER, ofToken, "Use an operator's token.")]),
+    ...(availabilityOf(facts).state === "unknown"
+      ? [urgent("partial-view", CLUSTER, ofAddress, "Use the cluster's address.")]
+      : []),
+  ];
 };
 
 /** Leaves out the warnings about an absent replica, which has its own entry. */

@@ -5,6 +5,7 @@
  * pause.
  */
 import { recoveryByRules9, trialSlotsByRules8 } from "../legacy/worker-pauses.ts";
+import { blamedBy } from "../queries/prover-messages.ts";
 import { type Instant, isDoubted, type TaskRecord, type WorkerRecord } from "../records.ts";
 import { RULE } from "../rules.ts";
 import type { State } from "../state/state.ts";
@@ -38,8 +39,9 @@ export function countFailure(state: State, worker: WorkerRecord, task: TaskRecor
   // Only a doubted task extends an existing pause. Otherwise, a steady stream of new failing tasks would
   // starve the doubted ones.
   const pauses = pauseMs > 0 && (isDoubted(task) || worker.paused_until === undefined);
+  const { last_final: _, ...rest } = worker;
   const next = {
-    ...worker,
+    ...rest,
     failures,
     failed_task: task.task_id,
     ...(pauses && { paused_until: state.now + pauseMs }),
@@ -53,11 +55,22 @@ export function countFailure(state: State, worker: WorkerRecord, task: TaskRecor
  * Counts a non-retryable error against the worker. Such errors blame the input, so they don't affect
  * scheduling. We still track them, because a broken machine may report every input as bad.
  */
-export function countFinalError(state: State, workerId: string, { task_id }: TaskRecord): void {
+export function countFinalError(
+  state: State,
+  workerId: string,
+  { task_id, circuit }: TaskRecord,
+  error?: string,
+): void {
   const worker = state.workers.get(workerId);
   if (worker === undefined) return;
   const finalErrors = (worker.final_errors ?? 0) + 1;
-  state.workers.putSilently({ ...worker, final_errors: finalErrors, failed_task: task_id });
+  const blames = blamedBy(error);
+  state.workers.putSilently({
+    ...worker,
+    final_errors: finalErrors,
+    failed_task: task_id,
+    ...(state.rules >= RULE.remembersFinalErrors && { last_final: { circuit, ...(blames && { blames }) } }),
+  });
 }
 
 /**
@@ -74,7 +87,14 @@ export function recordGrant(state: State, workerId: string, tasks: readonly Task
 export function clearFailures(state: State, workerId: string): void {
   const worker = state.workers.get(workerId);
   if (worker === undefined || (worker.failures ?? worker.final_errors) === undefined) return;
-  const { failures: _, final_errors: _f, paused_until: _p, failed_task: _t, ...working } = worker;
+  const {
+    failures: _,
+    final_errors: _f,
+    paused_until: _p,
+    failed_task: _t,
+    last_final: _l,
+    ...working
+  } = worker;
   state.workers.put({ ...working, ...recoveryByRules9(state, worker) });
 }
 

@@ -38,6 +38,7 @@ export function registerWorker(state: State, { worker, by }: RegisterWorker): Ou
     draining: sameProcess ? before.draining : poolDrains(state, worker),
     ...carriedOverFields(state.workers.get(worker_id)),
     ...(sameProcess && before.failed_task !== undefined ? { failed_task: before.failed_task } : {}),
+    ...(sameProcess && before.last_final !== undefined ? { last_final: before.last_final } : {}),
     ...(sameProcess && before.failures !== undefined ? { failures: before.failures } : {}),
     ...(sameProcess && before.final_errors !== undefined ? { final_errors: before.final_errors } : {}),
     ...(sameProcess && before.paused_until !== undefined ? { paused_until: before.paused_until } : {}),

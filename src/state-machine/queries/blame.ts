@@ -2,67 +2,106 @@
  * Tells a broken circuit and bad inputs from a broken machine, so that operators are sent to the right one. This
  * affects only what the cluster reports, and not how it schedules tasks.
  */
+import { isFullRecord } from "../record-store.ts";
 import {
   consecutiveFailures,
   FAILING_THRESHOLD,
   type Instant,
   isFailing,
+  type OtherCause,
   type WorkerRecord,
 } from "../records.ts";
+import { MISMATCH_DEFERRED } from "../rejections.ts";
 import type { State } from "../state/state.ts";
 import { COUNTED, SCALES } from "../state/work-history.ts";
-import { isInvalidInput } from "./prover-messages.ts";
+import { blamedBy } from "./prover-messages.ts";
+import { candidates } from "./task-search.ts";
 
 /** How long a circuit's failures count. */
 const WINDOW_HOURS = 24;
+/** How many of a circuit's newest finished tasks we read to find a mismatch. */
+const TASKS_READ_MAX = 20;
 
-/** The hour and the number of failed tasks when we last found no failing circuit. This saves reading the history. */
-const lastClear = new WeakMap<State, string>();
+/** The last result, and the counters for which it holds. This saves reading the history and the tasks. */
+const known = new WeakMap<State, { readonly key: string; readonly failing: readonly string[] }>();
 
-function isFailingCircuit(hours: readonly (readonly number[])[]): boolean {
-  const total = (from: number, to = from + 1): number =>
-    hours.flatMap((counts) => counts.slice(from, to)).reduce((sum, count) => sum + count, 0);
-  // A pipeline's steps also fail when an earlier one does, so count no more tasks than workers have received.
-  const tried = total(COUNTED.waiting, COUNTED.proving);
-  return total(COUNTED.completed) === 0 && Math.min(total(COUNTED.failed), tried) >= FAILING_THRESHOLD;
-}
+type Totals = (circuit: string, from: number, to?: number) => number;
 
-/**
- * Lists the registered circuits that have never had a proof, and whose tasks keep failing. After a circuit's
- * first proof, we can't tell such failures from one user's bad inputs.
- */
-export function failingCircuits(state: State, now: Instant): readonly string[] {
-  const { failed } = state.tasks.by_status;
-  const hour = Math.floor(now / SCALES.hour.step_ms);
-  const key = `${hour} ${failed} ${state.circuits.changes}`;
-  if (failed < FAILING_THRESHOLD || lastClear.get(state) === key) return [];
-  const unproved = state.circuits
-    .all()
-    .flatMap(({ name, retired }) => (retired || state.runMs(name) !== undefined ? [] : name));
-  const steps = unproved.length === 0 ? [] : [...state.history.steps("hour", hour - WINDOW_HOURS, hour)];
+/** Returns a function that adds up a range of a circuit's counts over the last `hours`. */
+function totalsOver(state: State, hour: number, hours: number): Totals {
+  const steps = [...state.history.steps("hour", hour - hours, hour)];
   const byCircuit = Map.groupBy(
     steps.flatMap(({ circuits }) => circuits),
     ([circuit]) => circuit,
   );
-  const failing = unproved.filter((name) =>
-    isFailingCircuit((byCircuit.get(name) ?? []).map(([, counts]) => counts)),
-  );
-  if (failing.length === 0) lastClear.set(state, key);
+  return (circuit, from, to = from + 1) =>
+    (byCircuit.get(circuit) ?? [])
+      .flatMap(([, counts]) => counts.slice(from, to))
+      .reduce((sum, count) => sum + count, 0);
+}
+
+/** Returns whichever is newer among a circuit's latest tasks: a proof, or a mismatch of its files. */
+function latestEvidence(state: State, circuit: string): "proof" | "mismatch" | undefined {
+  let read = 0;
+  for (const { task } of candidates(state, { circuit, statuses: ["completed", "failed"] })) {
+    if (task?.circuit === circuit && isFullRecord(task)) {
+      if (task.status === "completed") return "proof";
+      if (task.status === "failed" && blamedBy(task.error) === "circuit") return "mismatch";
+    }
+    if (++read === TASKS_READ_MAX) break;
+  }
+  return undefined;
+}
+
+function isFailingCircuit(state: State, circuit: string, hour: number, today: Totals): boolean {
+  const failed = today(circuit, COUNTED.failed);
+  if (failed === 0) return false;
+  const evidence = latestEvidence(state, circuit);
+  if (evidence !== undefined) return evidence === "mismatch";
+  if (today(circuit, COUNTED.completed) > 0) return false;
+  // The task with the mismatch may have been deleted.
+  for (const { last_final } of state.workers.all())
+    if (last_final?.circuit === circuit && last_final.blames === "circuit") return true;
+  // A pipeline's steps also fail when an earlier one does, so count no more tasks than workers have received.
+  const tried = today(circuit, COUNTED.waiting, COUNTED.proving);
+  if (Math.min(failed, tried) < FAILING_THRESHOLD || state.runMs(circuit) !== undefined) return false;
+  // `runMs` ignores the proofs that loaded a key, which may be all the proofs of a rarely used circuit.
+  return totalsOver(state, hour, SCALES.hour.kept - 1)(circuit, COUNTED.completed) === 0;
+}
+
+/**
+ * Lists the registered circuits whose files don't match, or whose tasks keep failing without any known proof.
+ * After a circuit's first proof, we can't tell other failures from one user's bad inputs.
+ */
+export function failingCircuits(state: State, now: Instant): readonly string[] {
+  const { failed, completed } = state.tasks.by_status;
+  if (failed === 0) return [];
+  const hour = Math.floor(now / SCALES.hour.step_ms);
+  // A proof can only shorten the list, so it doesn't outdate an empty one.
+  const keyOf = ({ length }: readonly string[]): string =>
+    `${hour} ${failed} ${state.circuits.changes} ${length > 0 && completed}`;
+  const last = known.get(state);
+  if (last !== undefined && last.key === keyOf(last.failing)) return last.failing;
+  const names = state.circuits.all().flatMap(({ name, retired }) => (retired ? [] : name));
+  if (names.length === 0) return [];
+  const today = totalsOver(state, hour, WINDOW_HOURS);
+  const failing = names.filter((name) => isFailingCircuit(state, name, hour, today));
+  known.set(state, { key: keyOf(failing), failing });
   return failing;
 }
 
 /**
- * Whether a worker only appears to be broken, because of final errors that are due to their tasks' inputs or
- * circuit. We judge by its last failed task. If that has been deleted, nothing shows that the machine is at fault.
+ * Returns what is at fault if a worker only appears to be broken. We judge by its last failure, and blame the
+ * machine unless something shows otherwise.
  */
-export function isBlameless(state: State, worker: WorkerRecord, now: Instant): boolean {
-  const { worker_id, failures = 0, final_errors, failed_task = "" } = worker;
-  if (final_errors === undefined || failures >= FAILING_THRESHOLD) return false;
+export function otherCause(state: State, worker: WorkerRecord, now: Instant): OtherCause | undefined {
+  const { worker_id, failures = 0, final_errors, failed_task = "", last_final } = worker;
   const task = state.task(failed_task);
-  if (task === undefined) return true;
-  const { cause, error } = task.attempts.findLast((one) => one.worker_id === worker_id) ?? {};
-  if (cause === "machine") return false;
-  return isInvalidInput(error) || failingCircuits(state, now).includes(task.circuit);
+  const { cause, error } = task?.attempts.findLast((one) => one.worker_id === worker_id) ?? {};
+  const { circuit, blames } = last_final ?? { circuit: task?.circuit ?? "", blames: blamedBy(error) };
+  if (blames === "circuit" || error?.startsWith(`${MISMATCH_DEFERRED}:`)) return "circuit";
+  if (final_errors === undefined || failures >= FAILING_THRESHOLD || cause === "machine") return undefined;
+  return blames ?? (failingCircuits(state, now).includes(circuit) ? "circuit" : undefined);
 }
 
 /** Lists the workers that are failing through their own fault and may still receive tasks, worst first. */
@@ -70,6 +109,6 @@ export function brokenWorkers(state: State, now: Instant): readonly WorkerRecord
   if (state.capacity.failing === 0) return [];
   return Array.from(state.workers.all())
     .filter((worker) => isFailing(worker) && worker.state !== "dead" && !worker.draining)
-    .filter((worker) => !isBlameless(state, worker, now))
+    .filter((worker) => otherCause(state, worker, now) === undefined)
     .sort((a, b) => consecutiveFailures(b) - consecutiveFailures(a) || (a.worker_id < b.worker_id ? -1 : 1));
 }

@@ -12,7 +12,7 @@ import type { State } from "../state/state.ts";
 import { statementBytes } from "../state/statement-bytes.ts";
 import { allows } from "../task-status.ts";
 import type { Effects, EffectsQuery, SkipReason } from "../views.ts";
-import { isInvalidInput } from "./prover-messages.ts";
+import { blamedBy } from "./prover-messages.ts";
 
 const READ_BYTES_MAX = 4_000_000;
 /** The estimated size of an ordinary record. */
@@ -88,7 +88,7 @@ export function effectsOf(state: State, { action, task_ids, by }: EffectsQuery):
       for (const { task_id, not_before = 0, deadline, status, error } of retried) {
         if (not_before > state.now) delayed.add(task_id);
         if (deadline !== undefined) deadlines.set(task_id, deadline);
-        if (status === "failed" && isInvalidInput(error)) invalid.add(task_id);
+        if (status === "failed" && blamedBy(error) === "input") invalid.add(task_id);
       }
       addDescendants(
         retried.map(({ task_id }) => task_id),

@@ -6,10 +6,11 @@ import { provedInARow } from "../apply/failures.ts";
 import { PARENTS_CAPABILITY } from "../graph-records.ts";
 import { slotUse } from "../pools.ts";
 import { consecutiveFailures, type Instant, isDoubted, isFailing, type WorkerRecord } from "../records.ts";
+import { MISMATCH_DEFERRED } from "../rejections.ts";
 import type { WorkerTraits } from "../scheduling/needs.ts";
 import { Tally } from "../scheduling/tally.ts";
 import type { State } from "../state/state.ts";
-import { isBlameless } from "./blame.ts";
+import { otherCause } from "./blame.ts";
 import { failingOf } from "./tasks-and-workers.ts";
 
 export interface Workload {
@@ -84,7 +85,10 @@ function brokenWorker(state: State, circuit: string, now: Instant): Workload["br
   const failsIt =
     worst.streaks?.some(([name]) => name === circuit) ||
     state.task(failing?.task_id ?? "")?.circuit === circuit;
-  if (!failing || !failsIt || isBlameless(state, worst, now)) return undefined;
+  if (!failing || !failsIt) return undefined;
+  // Tasks whose mismatch was deferred do wait for a repair, namely of the worker that might prove them.
+  const isDeferred = failing.error?.startsWith(`${MISMATCH_DEFERRED}:`);
+  if (!isDeferred && otherCause(state, worst, now) !== undefined) return undefined;
   return { worker_id: worst.worker_id, error: failing.error };
 }
 
