@@ -11,7 +11,8 @@ import type { TaskView } from "../../api/tasks.ts";
 const SHARED: readonly FindingCode[] = ["tasks-rejected", "file-store-failing", "replica-down"];
 
 export function shownFindings({ findings, sees_all }: Overview): readonly Finding[] {
-  return findings.filter(({ code }) => sees_all || SHARED.includes(code));
+  // The page has its own words for a partial view.
+  return findings.filter(({ code }) => (sees_all ? code !== "partial-view" : SHARED.includes(code)));
 }
 
 type Failed = Pick<TaskView, "name" | "error" | "error_code" | "worker_id" | "circuit" | "completed_at">;

@@ -5,8 +5,7 @@
  * pause.
  */
 import { recoveryByRules9, trialSlotsByRules8 } from "../legacy/worker-pauses.ts";
-import { blamedBy } from "../queries/prover-messages.ts";
-import { type Instant, isDoubted, type TaskRecord, type WorkerRecord } from "../records.ts";
+import { blamedBy, type Instant, isDoubted, type TaskRecord, type WorkerRecord } from "../records.ts";
 import { RULE } from "../rules.ts";
 import type { State } from "../state/state.ts";
 

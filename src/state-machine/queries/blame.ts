@@ -4,6 +4,7 @@
  */
 import { isFullRecord } from "../record-store.ts";
 import {
+  blamedBy,
   consecutiveFailures,
   FAILING_THRESHOLD,
   type Instant,
@@ -14,7 +15,6 @@ import {
 import { MISMATCH_DEFERRED } from "../rejections.ts";
 import type { State } from "../state/state.ts";
 import { COUNTED, SCALES } from "../state/work-history.ts";
-import { blamedBy } from "./prover-messages.ts";
 import { candidates } from "./task-search.ts";
 
 /** How long a circuit's failures count. */

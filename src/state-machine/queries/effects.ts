@@ -8,11 +8,11 @@ import { parentIdsOf } from "../graph-records.ts";
 import { endedWithoutResult } from "../graphs/blocking.ts";
 import { mayChange, maySee, mayUseCircuit } from "../owners.ts";
 import type { TaskRecord } from "../records.ts";
+import { blamedBy } from "../records.ts";
 import type { State } from "../state/state.ts";
 import { statementBytes } from "../state/statement-bytes.ts";
 import { allows } from "../task-status.ts";
 import type { Effects, EffectsQuery, SkipReason } from "../views.ts";
-import { blamedBy } from "./prover-messages.ts";
 
 const READ_BYTES_MAX = 4_000_000;
 /** The estimated size of an ordinary record. */

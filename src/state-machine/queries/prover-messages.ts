@@ -3,16 +3,10 @@
  * or a short value, which the pool can't redact.
  */
 import { type Caller, mayChange } from "../owners.ts";
-import type { AttemptRecord, OtherCause, TaskRecord } from "../records.ts";
+import type { AttemptRecord, TaskRecord } from "../records.ts";
 
 /** The start of the only stored error that has no code. It is replicated state, so it never changes. */
 export const GIVEN_UP = "given up after ";
-
-/** Returns what a stored error's code blames. A pool only reports a mismatch after ruling out its own machine. */
-export function blamedBy(error = ""): OtherCause | undefined {
-  if (error.startsWith("invalid-input:")) return "input";
-  return error.startsWith("wasm-mismatch:") ? "circuit" : undefined;
-}
 
 /**
  * Replaces the message in `CODE: MESSAGE` with a fixed text. A code can contain colons, but no spaces.
