@@ -59,9 +59,9 @@ test("one lost response from the Queue costs one retry, and never a restart", as
     production: true,
     variables: { FINISHED, PROFILE: "cloudflare", SLEEP_AFTER_MS: "0" } as never,
   });
-  async function finish(task_id: string): Promise<void> {
-    await group.apply({ type: "submit-task", task: taskOf({ task_id }) });
-    await group.apply({ type: "cancel-task", task_id });
+  async function finish(id: string): Promise<void> {
+    await group.apply({ type: "submit-task", task: taskOf({ task_id: id }) });
+    await group.apply({ type: "cancel-task", task_id: id });
     await group.time.pass(1.5 * MINUTE);
   }
   const { term, leader } = group.seen;

@@ -186,13 +186,13 @@ test("an outage or a wrong configuration fails no order", async () => {
 });
 
 test("a broken proving machine fails no order, and only the sweep retries its task", async () => {
-  const task_id = await cancelled("ann");
+  const id = await cancelled("ann");
   for (const code of ["given-up", "no-capable-worker", "exit-1"]) {
-    expect(await deliver(failingWith(code), [{ task_id }])).toBe(0);
-    expect([(await read("ann")).status, (await tasks.get(task_id)).status]).toEqual(["open", "cancelled"]);
+    expect(await deliver(failingWith(code), [{ task_id: id }])).toBe(0);
+    expect([(await read("ann")).status, (await tasks.get(id)).status]).toEqual(["open", "cancelled"]);
   }
   await sweep(failingWith("given-up"));
-  expect(await finished("ann")).toMatchObject({ status: "completed", task_id });
+  expect(await finished("ann")).toMatchObject({ status: "completed", task_id: id });
 });
 
 test("the sweep replaces a task that the cluster has lost", async () => {
