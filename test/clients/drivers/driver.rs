@@ -27,94 +27,60 @@ fn texts(value: &Value) -> impl Iterator<Item = &str> {
 
 fn from_hex(value: &Value) -> Vec<u8> {
     let digits = text(value);
-    (0..digits.len())
-        .step_by(2)
-        .map(|index| u8::from_str_radix(&digits[index..index + 2], 16).unwrap())
-        .collect()
+    (0..digits.len()).step_by(2).map(|index| u8::from_str_radix(&digits[index..index + 2], 16).unwrap()).collect()
 }
 
 fn filter_of(given: &Value) -> Filter {
-    given
-        .as_object()
-        .unwrap()
-        .iter()
-        .fold(
-            Filter::default(),
-            |filter, (condition, value)| match condition.as_str() {
-                "status" => text(value).split(',').fold(filter, Filter::status),
-                "circuit" => filter.circuit(text(value)),
-                "worker_id" => filter.worker_id(text(value)),
-                "tag" => filter.tag(text(value)),
-                "name" => filter.name(text(value)),
-                "file" => filter.file(text(value)),
-                "created_before" => filter.created_before(text(value)),
-                "created_after" => filter.created_after(text(value)),
-                "limit" => filter.page_size(value.as_u64().unwrap() as u32),
-                other => panic!("the client lacks the filter {other}"),
-            },
-        )
+    given.as_object().unwrap().iter().fold(Filter::default(), |filter, (condition, value)| match condition.as_str() {
+        "status" => text(value).split(',').fold(filter, Filter::status),
+        "circuit" => filter.circuit(text(value)),
+        "worker_id" => filter.worker_id(text(value)),
+        "tag" => filter.tag(text(value)),
+        "name" => filter.name(text(value)),
+        "file" => filter.file(text(value)),
+        "created_before" => filter.created_before(text(value)),
+        "created_after" => filter.created_after(text(value)),
+        "limit" => filter.page_size(value.as_u64().unwrap() as u32),
+        other => panic!("the client lacks the filter {other}"),
+    })
 }
 
 fn request_of(given: &Value) -> Request {
-    let input = given["input"]
-        .as_str()
-        .map(|input| RawValue::from_string(input.into()).unwrap());
+    let input = given["input"].as_str().map(|input| RawValue::from_string(input.into()).unwrap());
     let request = input.map_or_else(Request::default, |input| Request::new(&input));
-    given
-        .as_object()
-        .unwrap()
-        .iter()
-        .fold(request, |request, (option, value)| {
-            let named = value.as_object().into_iter().flatten();
-            match option.as_str() {
-                "input" => request,
-                "files" => named.fold(request, |request, (name, path)| {
-                    request.file(name, text(path))
-                }),
-                "after" => named.fold(request, |request, (name, id)| request.after(name, text(id))),
-                "requires" => named.fold(request, |request, (name, label)| {
-                    request.requires(name, text(label))
-                }),
-                "tags" => value
-                    .as_array()
-                    .unwrap()
-                    .iter()
-                    .fold(request, |request, tag| request.tag(text(tag))),
-                "expect" => request.expect(value),
-                "sealed" => {
-                    let (recipient, envelope) =
-                        (text(&value["recipient"]), text(&value["envelope"]));
-                    match value["fingerprint"].as_str() {
-                        Some(fingerprint) => {
-                            request.sealed_with_fingerprint(recipient, envelope, fingerprint)
-                        }
-                        None => request.sealed(recipient, envelope),
-                    }
+    given.as_object().unwrap().iter().fold(request, |request, (option, value)| {
+        let named = value.as_object().into_iter().flatten();
+        match option.as_str() {
+            "input" => request,
+            "files" => named.fold(request, |request, (name, path)| request.file(name, text(path))),
+            "after" => named.fold(request, |request, (name, id)| request.after(name, text(id))),
+            "requires" => named.fold(request, |request, (name, label)| request.requires(name, text(label))),
+            "tags" => value.as_array().unwrap().iter().fold(request, |request, tag| request.tag(text(tag))),
+            "expect" => request.expect(value),
+            "sealed" => {
+                let (recipient, envelope) = (text(&value["recipient"]), text(&value["envelope"]));
+                match value["fingerprint"].as_str() {
+                    Some(fingerprint) => request.sealed_with_fingerprint(recipient, envelope, fingerprint),
+                    None => request.sealed(recipient, envelope),
                 }
-                "name" => request.name(text(value)),
-                "priority" => request.priority(value.as_i64().unwrap() as i8),
-                "max_attempts" => request.max_attempts(value.as_u64().unwrap() as u8),
-                "max_runtime_ms" => request.max_runtime(milliseconds(value)),
-                "delay_ms" => request.delay(milliseconds(value)),
-                "deadline" => request.deadline(text(value)),
-                other => panic!("the client lacks the option {other}"),
             }
-        })
+            "name" => request.name(text(value)),
+            "priority" => request.priority(value.as_i64().unwrap() as i8),
+            "max_attempts" => request.max_attempts(value.as_u64().unwrap() as u8),
+            "max_runtime_ms" => request.max_runtime(milliseconds(value)),
+            "delay_ms" => request.delay(milliseconds(value)),
+            "deadline" => request.deadline(text(value)),
+            other => panic!("the client lacks the option {other}"),
+        }
+    })
 }
 
 fn failure(error: &Error) -> Value {
     let timed_out = matches!(error, Error::Io(cause) if cause.kind() == io::ErrorKind::TimedOut);
-    let code = error
-        .code()
-        .unwrap_or(if timed_out { "timeout" } else { "local" });
+    let code = error.code().unwrap_or(if timed_out { "timeout" } else { "local" });
     let retryable = matches!(error, Error::Unavailable(problem) if problem.retryable);
-    let invalid = error
-        .problem()
-        .into_iter()
-        .flat_map(|problem| &problem.errors);
-    let fields: Value = invalid
-        .map(|field| json!({ "pointer": field.pointer, "detail": field.detail }))
-        .collect();
+    let invalid = error.problem().into_iter().flat_map(|problem| &problem.errors);
+    let fields: Value = invalid.map(|field| json!({ "pointer": field.pointer, "detail": field.detail })).collect();
     let mut shown = json!({ "code": code, "message": error.to_string(), "retryable": retryable, "fields": fields });
     if let Error::TaskFailed(task) = error {
         shown["error_code"] = json!(task.error_code);
@@ -128,64 +94,37 @@ fn answer(result: Result<impl serde::Serialize, Error>) -> Value {
 
 async fn run(client: Client, op: Value) -> Result<Value, Error> {
     Ok(match text(&op["do"]) {
-        "submit" => json!(
-            client
-                .submit(text(&op["circuit"]), request_of(&op["request"]))
-                .await?
-        ),
+        "submit" => json!(client.submit(text(&op["circuit"]), request_of(&op["request"])).await?),
         "reuse" => {
             let (mut input, mut requests) = (json!({ "id": op["id"] }), Vec::new());
             for amount in op["amounts"].as_array().unwrap() {
                 input["amount"] = amount.clone();
                 requests.push(Request::new(&input));
             }
-            json!(
-                client
-                    .batch(text(&op["circuit"]), requests)
-                    .await?
-                    .into_iter()
-                    .collect::<Result<Vec<_>, _>>()?
-            )
+            json!(client.batch(text(&op["circuit"]), requests).await?.into_iter().collect::<Result<Vec<_>, _>>()?)
         }
         "batch" => {
-            let requests: Vec<_> = op["requests"]
-                .as_array()
-                .unwrap()
-                .iter()
-                .map(request_of)
-                .collect();
-            client
-                .batch(text(&op["circuit"]), requests)
-                .await?
-                .into_iter()
-                .map(answer)
-                .collect()
+            let requests: Vec<_> = op["requests"].as_array().unwrap().iter().map(request_of).collect();
+            client.batch(text(&op["circuit"]), requests).await?.into_iter().map(answer).collect()
         }
         "wait" => {
-            let waiting = tokio::time::timeout(
-                milliseconds(&op["timeout_ms"]),
-                client.wait(text(&op["id"])),
-            );
+            let waiting = tokio::time::timeout(milliseconds(&op["timeout_ms"]), client.wait(text(&op["id"])));
             let task = waiting.await.map_err(io::Error::from)??;
             task.save(text(&op["path"])).await?;
             json!(task.public_inputs)
         }
         "submit_new" => {
-            let submission = client
-                .submit_detailed(text(&op["circuit"]), request_of(&op["request"]))
-                .await?;
+            let submission = client.submit_detailed(text(&op["circuit"]), request_of(&op["request"])).await?;
             json!({ "id": submission.id, "existed": submission.existed })
         }
         "submit_upload" => {
-            let request =
-                Request::default().remote_file("a", serde_json::from_value(op["file"].clone())?);
+            let request = Request::default().remote_file("a", serde_json::from_value(op["file"].clone())?);
             json!(client.submit(text(&op["circuit"]), request).await?)
         }
         "submit_bytes" => {
             let files = op["files"].as_object().unwrap().iter();
-            let request = files.fold(Request::default(), |request, (name, hex)| {
-                request.file_bytes(name, from_hex(hex))
-            });
+            let request =
+                files.fold(Request::default(), |request, (name, hex)| request.file_bytes(name, from_hex(hex)));
             json!(client.submit(text(&op["circuit"]), request).await?)
         }
         "wait_many" => {
@@ -202,12 +141,7 @@ async fn run(client: Client, op: Value) -> Result<Value, Error> {
         "wait_each" => {
             let waits: Vec<_> = texts(&op["ids"]).map(|id| client.wait(id)).collect();
             let ends = futures_util::future::join_all(waits).await;
-            ends.iter()
-                .map(|end| {
-                    end.as_ref()
-                        .map_or_else(Error::code, |task| Some(&task.status))
-                })
-                .collect()
+            ends.iter().map(|end| end.as_ref().map_or_else(Error::code, |task| Some(&task.status))).collect()
         }
         "calldata" => client.wait(text(&op["id"])).await?.calldata().await?,
         "list" => {
@@ -219,12 +153,7 @@ async fn run(client: Client, op: Value) -> Result<Value, Error> {
         }
         "read" => {
             let content = client.wait(text(&op["id"])).await?.bytes().await?;
-            json!(
-                content
-                    .iter()
-                    .map(|byte| format!("{byte:02x}"))
-                    .collect::<String>()
-            )
+            json!(content.iter().map(|byte| format!("{byte:02x}")).collect::<String>())
         }
         "stall_after" => {
             json!(troika::STALL_MS.swap(op["ms"].as_u64().unwrap(), Ordering::Relaxed))
@@ -234,19 +163,8 @@ async fn run(client: Client, op: Value) -> Result<Value, Error> {
         "cancel" => json!(client.cancel(text(&op["id"])).await?),
         "retry" => json!(client.retry(text(&op["id"])).await?),
         "upload" => json!(client.upload(text(&op["path"])).await?),
-        "download" => json!(
-            client
-                .download(
-                    &serde_json::from_value(op["file"].clone())?,
-                    text(&op["path"])
-                )
-                .await?
-        ),
-        _ => {
-            client
-                .call(text(&op["method"]), text(&op["path"]), &op["body"])
-                .await?
-        }
+        "download" => json!(client.download(&serde_json::from_value(op["file"].clone())?, text(&op["path"])).await?),
+        _ => client.call(text(&op["method"]), text(&op["path"]), &op["body"]).await?,
     })
 }
 
@@ -276,9 +194,7 @@ struct Input {
 
 fn prove(job: Job<Input>) -> Result<(), Failure> {
     println!("{}", json!({ "error": "only a print" }));
-    Command::new("sh")
-        .args(["-c", r#"cat; printf '{"exit":1}\nhalf a line'"#])
-        .status()?;
+    Command::new("sh").args(["-c", r#"cat; printf '{"exit":1}\nhalf a line'"#]).status()?;
     match job.input.r#do.as_str() {
         "panic" => panic!("it went wrong"),
         "error" => Err(io::Error::other("it went wrong"))?,
@@ -294,19 +210,8 @@ fn prove(job: Job<Input>) -> Result<(), Failure> {
         }
         _ => {}
     }
-    let (key, files) = (
-        fs::read_to_string(job.artifact("key")?)?,
-        fs::read_dir(job.files())?.count(),
-    );
-    Ok(fs::write(
-        job.output(),
-        format!(
-            "{} {} {} {key} {files}",
-            process::id(),
-            job.task_id(),
-            job.input.n
-        ),
-    )?)
+    let (key, files) = (fs::read_to_string(job.artifact("key")?)?, fs::read_dir(job.files())?.count());
+    Ok(fs::write(job.output(), format!("{} {} {} {key} {files}", process::id(), job.task_id(), job.input.n))?)
 }
 
 struct Stderr;
@@ -333,10 +238,8 @@ fn main() -> io::Result<()> {
     log::set_logger(&Stderr).unwrap();
     log::set_max_level(log::LevelFilter::Warn);
     let runtime = tokio::runtime::Runtime::new()?;
-    let client = Client::new(Config {
-        retry_for: Duration::from_millis(argument.parse().unwrap()),
-        ..Config::from_env()
-    });
+    let client =
+        Client::new(Config { retry_for: Duration::from_millis(argument.parse().unwrap()), ..Config::from_env() });
     for line in io::stdin().lines() {
         let op = serde_json::from_str(&line?)?;
         // Spawning the future checks at compile time that it is `Send`.
