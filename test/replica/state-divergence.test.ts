@@ -247,6 +247,11 @@ test("if all three replicas diverge, they keep serving requests and report the d
   for (const name of NAMES)
     expect(await group.time.outcome(group.read(name))).toMatchObject({ type: "answer" });
   const { result } = await observe(group.leader, "cluster");
-  expect(result.warnings).toEqual([expect.stringContaining("no majority agrees")]);
+  const followers = NAMES.filter((name) => name !== group.leader);
+  expect(result.warnings).toEqual(
+    followers.map((name) =>
+      expect.stringContaining(`${name} differs from the leader's, and no majority agrees`),
+    ),
+  );
   expect(logged("no majority agrees").length).toBe(1);
 });
