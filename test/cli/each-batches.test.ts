@@ -32,6 +32,7 @@ const KINDS = {
   upload: /^PUT \S+\/parts\//,
   key: /file=verification_key/,
   download: /^GET \S+\/files\//,
+  circuit: /^GET \S+\/circuits\/[^/?]+$/,
 };
 type Kind = keyof typeof KINDS;
 
@@ -47,7 +48,7 @@ async function setUp(name: string, lines: readonly object[], definition = RECORD
   });
   writeFileSync(path(`${name}.jsonl`), lines.map((line) => JSON.stringify(line)).join("\n"));
   async function each(flags: readonly string[], hook?: Hook) {
-    const sent = { all: 0, batch: 0, single: 0, upload: 0, key: 0, download: 0 };
+    const sent = { all: 0, batch: 0, single: 0, upload: 0, key: 0, download: 0, circuit: 0 };
     const relay = createServer(async (request, response) => {
       const { method, url = "", headers } = request;
       const kind = (Object.keys(KINDS) as Kind[]).find((one) => KINDS[one].test(`${method} ${url}`));
@@ -96,7 +97,9 @@ test.for([
   const flags = ["--no-wait", "--out", out, ...(seals ? SEAL : []), ...(shares ? sharedFile(name) : [])];
   const first = await each(flags);
   expect(first).toMatchObject({ errors: "", sent: { batch: 2, single: 0, upload: Number(shares) } });
-  expect(first.sent.all).toBeLessThan(10);
+  // Each sealed batch reads the circuit again, unless the last read is less than half a second old.
+  expect(first.sent.circuit).toBeLessThanOrEqual(3);
+  expect(first.sent.all - first.sent.circuit).toBeLessThan(8);
   // A rerun encrypts the shared file again, so it is a new file.
   expect(await each(flags)).toMatchObject({
     output: expect.stringContaining('"submitted":501'),
