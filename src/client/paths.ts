@@ -15,7 +15,7 @@ export function query(parameters: Readonly<Record<string, string | number | bool
   for (const [name, value] of Object.entries(parameters)) {
     // A null cursor is the place before the first page. Any other null may be a condition that got lost.
     if (value === undefined || (value === null && name === "cursor")) continue;
-    if (Number.isNaN(value)) throw notSent(`${name} is NaN; pass a number, or omit it`);
+    if (Number.isNaN(value)) throw notSent(`${name} must be a number, but is NaN`);
     // Only `status` is a comma-separated list.
     if (Array.isArray(value) ? name !== "status" : isNoId(value)) throw notSent(`${name} must be one value`);
     search.set(name, String(value));

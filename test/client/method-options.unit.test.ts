@@ -189,7 +189,7 @@ test("a null cursor, null options and an unknown option without a value all say 
 
 test("NaN as a position of operations is named", async () => {
   await expectRefusal(() => client.operations.committed({ after: Number.NaN }), "after is NaN");
-  await expectRefusal(() => client.operations.list({ after: Number.NaN }), "after is NaN");
+  await expectRefusal(() => client.operations.list({ after: Number.NaN }), "after must be a number");
 });
 
 test("createClient takes its options as one object", () => {

@@ -9,6 +9,8 @@ import { startClusterForTest } from "./harness.ts";
 /** A realistic bad string: Python decodes a Latin-1 byte in a file name as a lone surrogate. */
 const GIVEN = "caf\udce9 \0 😀";
 const SHOWN = "caf\ufffd \ufffd 😀";
+/** A name with a lone surrogate would be refused. */
+const [NAME, SHOWN_NAME] = ["café \0 😀", "café \ufffd 😀"];
 
 test("NULs and lone surrogates in errors, notes and names are replaced in responses, but stored verbatim", async (context) => {
   const { url } = await startClusterForTest(context, { variables: { MACHINE_FAULT_WAIT_MS: "3600000" } });
@@ -24,7 +26,7 @@ test("NULs and lone surrogates in errors, notes and names are replaced in respon
     capabilities: ["files", "phases"],
     problems: [{ circuit: "other", reason: GIVEN }],
   });
-  const { task_id } = await tasks.submit("block", { input: { text: GIVEN }, name: GIVEN });
+  const { task_id } = await tasks.submit("block", { input: { text: GIVEN }, name: NAME });
   const pull = async () => (await workers.pull(workerId, { boot_id: bootId, max: 1, wait: 20 }))[0];
   const lease = await pull();
   const leaseId = String(lease?.lease_id);
@@ -47,21 +49,21 @@ test("NULs and lone surrogates in errors, notes and names are replaced in respon
 
   const texts = {
     waiting,
-    name: task.name,
     error: task.error,
     listed: (await tasks.list()).items[0]?.error,
     attempt: (await tasks.attempts(task_id)).items[0]?.error,
-    step: pipeline.steps[0]?.name,
     first_cause: pipeline.first_cause?.error,
     failing: worker.failing?.error,
     problem: worker.problems?.[0]?.reason,
     overview,
   };
   for (const [place, text] of Object.entries(texts)) expect.soft(text, place).toContain(SHOWN);
+  expect.soft([task.name, pipeline.steps[0]?.name]).toEqual([SHOWN_NAME, SHOWN_NAME]);
   const [listed, attempt] = [(await tasks.list()).items[0], (await tasks.attempts(task_id)).items[0]];
   for (const failed of [task, listed, attempt, pipeline.first_cause, worker.failing])
     expect.soft(failed).toMatchObject({ error_code: "exit-71" });
   const exported = await (await fetch(`${url}/api/v1/cluster/export`)).text();
-  expect(exported).toContain(`"name":${JSON.stringify(GIVEN)}`);
+  expect(exported).toContain(`"name":${JSON.stringify(NAME)}`);
+  expect(exported).toContain(JSON.stringify(GIVEN).slice(1, -1));
   expect(exported).not.toContain("\ufffd");
 });
