@@ -49,7 +49,7 @@
 // its key preloaded, in `task` and `frequent` on BN254. `lone` requires that variable. Set AGAINST to include
 // another commit in `frequent` and `frequent-poseidon`.
 //
-// ROUNDS defaults to 5, and TASKS_PER_TURN to two per core. GROTH16_PROVER can disable IFMA or AVX2.
+// ROUNDS defaults to 5, and TASKS_PER_TURN to two per core. GROTH16_PROVER=built-in-no-avx2 disables AVX2.
 
 import { readFileSync } from "node:fs";
 import { availableParallelism, cpus } from "node:os";

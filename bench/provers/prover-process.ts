@@ -14,10 +14,6 @@ const off = GROTH16_PROVER === "snarkjs";
 const { run, close } = startThreads(cores, off ? 1 : cores, {
   off,
   avx2: GROTH16_PROVER !== "built-in-no-avx2",
-  ifma: (GROTH16_PROVER || "built-in") === "built-in",
-  onIfmaFault() {
-    throw new Error("the IFMA kernel has failed");
-  },
   onFault(circuit) {
     throw new Error(`the built-in prover has failed at ${circuit}`);
   },

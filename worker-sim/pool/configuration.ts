@@ -29,7 +29,7 @@ export interface PoolConfiguration extends MachineLimits {
   /** The absolute path of rapidsnark, which proves Groth16 on BN254, and replaces snarkjs for other keys. */
   readonly rapidsnark?: string;
   /** Turns off the built-in prover's use of AVX2, or replaces that prover with snarkjs. */
-  readonly groth16_prover?: "built-in-no-ifma" | "built-in-no-avx2" | "snarkjs";
+  readonly groth16_prover?: "built-in-no-avx2" | "snarkjs";
   /** How many extra tasks to lease while all threads are busy. Defaults to 1. */
   readonly prefetch?: number | undefined;
   /** Names or patterns of the circuits to prove. Defaults to all that the pool can prove. */
@@ -147,7 +147,6 @@ export function readPoolConfiguration(env: NodeJS.ProcessEnv): PoolConfiguration
   const token = env.TROIKA_TOKEN_FILE ? tokenFile(env.TROIKA_TOKEN_FILE) : env.TROIKA_TOKEN;
   const groth16Prover = oneOf("GROTH16_PROVER", env.GROTH16_PROVER, [
     "built-in",
-    "built-in-no-ifma",
     "built-in-no-avx2",
     "snarkjs",
   ]);
@@ -163,7 +162,9 @@ export function readPoolConfiguration(env: NodeJS.ProcessEnv): PoolConfiguration
       affordableThreads(allowedMemory(memory), proofCores),
     proof_cores: proofCores,
     ...(env.RAPIDSNARK ? { rapidsnark: program("RAPIDSNARK", env.RAPIDSNARK) } : {}),
-    ...(groth16Prover && groth16Prover !== "built-in" ? { groth16_prover: groth16Prover } : {}),
+    ...(groth16Prover === "snarkjs" || groth16Prover === "built-in-no-avx2"
+      ? { groth16_prover: groth16Prover }
+      : {}),
     ...(token ? { token } : {}),
     ...(env.LABELS ? { labels: parseLabels(env.LABELS) } : {}),
     max_proofs: parseInteger("MAX_PROOFS", env.MAX_PROOFS, 1, THREADS_MAX),

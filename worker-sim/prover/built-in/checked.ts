@@ -18,13 +18,11 @@ import { runToCompletion } from "../../../src/proofs/verification/steps.ts";
 import type { Proved } from "../../contract/prover.ts";
 import { ProverError, unsatisfiedKeyError } from "../../failures/prover-error.ts";
 import { perCurve } from "../common/curve-parameters.ts";
-import type { Help } from "../common/help.ts";
-import { switchIfma, usesIfma, withoutIfma } from "../common/ifma/switch.ts";
 import { mclModule } from "../common/mcl-calls.ts";
 import { loadWitness, publicSignalsOf } from "../common/reading.ts";
 import { BadFile, type ProvingKey, type Witness } from "../files/binary-files.ts";
 import { type HelpLink, helpThrough } from "./helpers.ts";
-import { type LoadedKey, loadAnyKey, type ProofSizes, proveUnchecked, type Work } from "./protocols.ts";
+import { type LoadedKey, loadAnyKey, type ProofSizes, proveUnchecked } from "./protocols.ts";
 
 const VERIFIERS_MAX = 16;
 /** Matches V8's error messages for a failed buffer or WebAssembly memory allocation. */
@@ -99,8 +97,7 @@ export async function loadChecked(path: string, header: ProvingKey): Promise<Loa
 
 /**
  * Generates a proof with the built-in prover, and verifies it. Returns undefined if the proof is invalid,
- * which means that the witness is wrong or the prover has a bug. An invalid proof of the IFMA kernel is repeated
- * with the WebAssembly, and if that succeeds, all threads stop using IFMA.
+ * which means that the witness is wrong or the prover has a bug.
  *
  * @param onProof Receives the proof before verification, and must not let it leave this thread.
  * @throws {BadFile | ProverError}
@@ -112,24 +109,13 @@ export async function proveBuiltIn(
   onProof?: (made: Pick<Proved, "proof" | "public_inputs">) => void,
 ): Promise<(Pick<Proved, "proof" | "public_inputs"> & ProofSizes) | undefined> {
   const { header } = key;
-  const witness = await loadWitness(file, header).catch(dropFault);
-  function prove(help?: Help<Work>) {
-    if (witness === undefined) return undefined;
-    try {
-      const { proof, ...sizes } = proveUnchecked(key, witness, help);
-      const made = { proof, public_inputs: publicSignalsOf(witness, header.verifying_key.nPublic) };
-      onProof?.(made);
-      return isValid(header, made) ? { ...made, ...sizes } : undefined;
-    } catch (error) {
-      return dropFault(error);
-    }
+  try {
+    const witness = await loadWitness(file, header);
+    const { proof, ...sizes } = proveUnchecked(key, witness, helpThrough(helpers));
+    const made = { proof, public_inputs: publicSignalsOf(witness, header.verifying_key.nPublic) };
+    onProof?.(made);
+    return isValid(header, made) ? { ...made, ...sizes } : undefined;
+  } catch (error) {
+    return dropFault(error);
   }
-  // Another thread may switch the kernel at any time, so we look before and after the proof.
-  const hadIfma = usesIfma();
-  const first = prove(helpThrough(helpers));
-  if (first !== undefined || !(hadIfma || usesIfma())) return first;
-  // Helpers would use IFMA again.
-  const second = withoutIfma(prove);
-  if (second !== undefined) switchIfma(false);
-  return second;
 }

@@ -17,7 +17,6 @@ import {
   type Address,
   add,
   type Code,
-  type ControlFlow,
   Generator,
   load,
   loadAddress,
@@ -101,25 +100,12 @@ interface Half {
   excess?: Code;
 }
 
-/** The operations that the WebAssembly kernel and the IFMA kernel both have. */
-export interface VectorField
-  extends Pick<
-    Field,
-    "reserve" | "add" | "subtract" | "subtractFromSigned" | "multiply" | "gather" | "scatter"
-  > {
-  readonly generator: ControlFlow;
-  readonly lanes: number;
-  readonly vectorBytes: number;
-}
-
 /**
  * Generates WebAssembly for field arithmetic. Each operation appends code to the function that `generator` is
  * currently defining. An operation's result may overwrite one of its arguments.
  */
 export class Field {
   readonly generator = new Generator();
-  readonly lanes = LANES;
-  readonly vectorBytes: number;
   readonly order: bigint;
   readonly format: Format;
   readonly bounds: Bounds;
@@ -143,7 +129,6 @@ export class Field {
   #origin: Code = [];
 
   constructor(order: bigint, format: Format) {
-    this.vectorBytes = format.vectorBytes;
     this.order = order;
     this.format = format;
     this.bounds = boundsOf(order, format);
