@@ -41,7 +41,9 @@ test("retrying after a failure at each step creates only one token and one bucke
   await expect(deploy()).rejects.toThrow("wrangler failed");
   // Simulate an interruption between creating the bucket and updating wrangler.toml.
   writeFileSync(join(root, "wrangler.toml"), configuration);
-  failing("POST", /subdomain/);
+  // After the upload, wrangler reads the Worker's address, and changes it only if it has to.
+  account.refusal = (_, url) =>
+    account.scripts.size > 0 && /subdomain|workers\/workers\//.test(url) ? 10_000 : undefined;
   await expect(deploy()).rejects.toThrow("wrangler failed");
   expect([account.scripts.size, existsSync(join(root, "troika-admin/url"))]).toEqual([1, false]);
   account.refusal = () => undefined;
