@@ -220,7 +220,10 @@ describe.concurrent("looking ahead", () => {
     for (const taskId of taskIds) await shop.ended(taskId);
     expect(pools.map((pool) => pool.lines("proof").length)).toEqual([2, 2]);
   });
+});
 
+// A slot waits only a second for an urgent task's lease, so these tests don't share the cluster with other pools.
+describe("an urgent task while the pool looks ahead", () => {
   test("an urgent task goes ahead of a waiting witness", async (context) => {
     const shop = await open(context);
     const pool = await shop.pool({});
