@@ -39,7 +39,9 @@ async function withEnvelope(world: World, content: Content, isRecognized: boolea
     ...(isRecognized && { duplicate_secret: owner.repeat(11) }),
   };
   const file = content.text !== undefined && { text: world.unique(`${PRIVATE}ciphertext`) };
-  return { ...content, ...file, sealed: await seal(circuit, { input: { secret } }, sealing) };
+  // The client refuses a file that is added to the result of `seal`, but can't judge one beside a stored copy.
+  const sealed = structuredClone(await seal(circuit, { input: { secret } }, sealing));
+  return { ...content, ...file, sealed };
 }
 
 export function resealed(world: World, content: Content): Promise<Content> {
