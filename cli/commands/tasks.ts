@@ -1,8 +1,7 @@
 /** `tasks`: shows the newest tasks, or one with its attempts. */
 
 import type { Command } from "commander";
-import type { List, TaskView } from "../../src/api/tasks.ts";
-import type { Client, TaskFilter } from "../../src/client/client.ts";
+import { fillPage } from "../../src/client/task-list.ts";
 import { integerFlag, TARGET_FLAGS, type TargetFlags, withTarget } from "../connection/flags.ts";
 import { termsOf, withModes } from "../connection/modes.ts";
 import { clientFor } from "../connection/target.ts";
@@ -21,26 +20,6 @@ interface TasksFlags extends TargetFlags, FilterFlags {
   readonly id?: string;
   readonly unmatched: boolean;
   readonly limit: number;
-}
-
-/**
- * Fetches pages until we have `limit` tasks. One request isn't enough, because a page can be short or empty
- * even when more tasks match.
- */
-async function newest(
-  client: Client,
-  filter: TaskFilter & { readonly limit: number },
-): Promise<List<TaskView>> {
-  let page = await client.tasks.list(filter);
-  while (page.next_cursor !== undefined && page.items.length < filter.limit) {
-    const next = await client.tasks.list({
-      ...filter,
-      cursor: page.next_cursor,
-      limit: filter.limit - page.items.length,
-    });
-    page = { ...next, items: [...page.items, ...next.items] };
-  }
-  return page;
 }
 
 async function showTask(id: string, flags: TargetFlags): Promise<void> {
@@ -62,7 +41,8 @@ async function showTasks(flags: TasksFlags): Promise<void> {
   const client = clientFor(flags);
   const conditions = Object.entries({ ...filterOf(flags), id, unmatched }).filter(([, value]) => value);
   const filter = { limit, ...Object.fromEntries(conditions) };
-  const page = await newest(client, filter);
+  const first = await client.tasks.list(filter);
+  const page = await fillPage(first, filter.limit, (rest) => client.tasks.list({ ...filter, ...rest }));
   if (page.items.length === 0) await warnOfUnknownCircuit(client, circuit);
   if (json) return printJson(page);
   const advice =

@@ -24,3 +24,22 @@ export async function listTasks(channel: Channel, filter: TaskFilter = {}): Prom
     page = await taskPage(channel, { ...filter, cursor: page.next_cursor });
   return page;
 }
+
+/**
+ * Continues a search until it has `limit` tasks, because a page can be short or empty even when more tasks match.
+ *
+ * @param requests How many more pages to read at most.
+ */
+export async function fillPage(
+  first: List<TaskView>,
+  limit: number,
+  read: (rest: { readonly cursor: string; readonly limit: number }) => Promise<List<TaskView>>,
+  requests = Number.POSITIVE_INFINITY,
+): Promise<List<TaskView>> {
+  let page = first;
+  for (let made = 0; made < requests && page.next_cursor !== undefined && page.items.length < limit; made++) {
+    const next = await read({ cursor: page.next_cursor, limit: limit - page.items.length });
+    page = { ...next, items: [...page.items, ...next.items] };
+  }
+  return page;
+}

@@ -7,7 +7,7 @@ import { useMemo } from "preact/hooks";
 import type { EndedTasks, List, TaskView } from "../../api/tasks.ts";
 import type { TaskFilter } from "../../client/index.ts";
 import { json } from "../../client/paths.ts";
-import { taskPage } from "../../client/task-list.ts";
+import { fillPage, listTasks, taskPage } from "../../client/task-list.ts";
 import { statusesIn } from "../../state-machine/task-status.ts";
 import { type Filter, listFilter, type RowSource, withOlder } from "../model/tasks/filter.ts";
 import { isReturn } from "../routes.ts";
@@ -16,8 +16,8 @@ import { channel } from "./session.ts";
 
 const PAGE = 100;
 const ROWS_MAX = 500;
-/** The maximum number of requests per search. Without the index, each one scans about a thousand finished tasks. */
-const REQUESTS_MAX = 5;
+/** How many requests may fill a short page. Without the index, each one scans about a thousand finished tasks. */
+const MORE_REQUESTS = 4;
 
 export interface TaskRows extends List<TaskView> {
   /** The number of newer tasks that aren't shown yet, capped at the number of rows requested. */
@@ -36,20 +36,11 @@ export interface TaskList {
   readonly selected: Signal<ReadonlySet<string> | "all">;
 }
 
-async function search(filter: TaskFilter, wanted: number, requests: number): Promise<List<TaskView>> {
-  const items: TaskView[] = [];
-  let { cursor } = filter;
-  // A user-initiated search by name, tag or file ignores the request limit until it finds a match or has
-  // scanned every task.
-  const persists = (filter.name ?? filter.tag ?? filter.file) !== undefined && requests === REQUESTS_MAX;
-  for (let request = 0; request < requests || (persists && items.length === 0); request++) {
-    const limit = wanted - items.length;
-    const page = await taskPage(channel.peek(), { ...filter, limit, ...(cursor && { cursor }) });
-    items.push(...page.items);
-    cursor = page.next_cursor;
-    if (cursor === undefined || items.length >= wanted) break;
-  }
-  return { items, ...(cursor && { next_cursor: cursor }) };
+/** A background refresh makes one request. The user's own search starts like the client's, and then fills the page. */
+async function search(filter: TaskFilter, limit: number, isAsked: boolean): Promise<List<TaskView>> {
+  if (!isAsked) return taskPage(channel.peek(), { ...filter, limit });
+  const first = await listTasks(channel.peek(), { ...filter, limit });
+  return fillPage(first, limit, (rest) => taskPage(channel.peek(), { ...filter, ...rest }), MORE_REQUESTS);
 }
 
 /** Returns a `created_before` bound that just includes `time`, or the user's own bound if that is earlier. */
@@ -124,8 +115,8 @@ export function useTaskList(filter: Filter): TaskList {
 
   const read = async (signal: AbortSignal): Promise<TaskRows> => {
     const rows = wanted.peek();
-    const before = userInitiated.peek() ? undefined : answer.peek().value;
-    const requests = userInitiated.peek() ? REQUESTS_MAX : 1;
+    const isAsked = userInitiated.peek();
+    const before = isAsked ? undefined : answer.peek().value;
     userInitiated.value = false;
     const cursor = start.peek();
     const from = {
@@ -136,12 +127,12 @@ export function useTaskList(filter: Filter): TaskList {
       signal,
     } as const;
     const until = newest.peek();
-    const first = await search(from, rows, requests);
+    const first = await search(from, rows, isAsked);
     const fresh = until === undefined ? 0 : first.items.filter(({ created_at }) => created_at > until).length;
     const shown =
       until === undefined || fresh === 0
         ? first
-        : await search({ ...from, created_before: notAfter(until, filter) }, rows, requests);
+        : await search({ ...from, created_before: notAfter(until, filter) }, rows, isAsked);
     const kept = await withOlder(
       shown,
       before,
