@@ -1,7 +1,7 @@
 /** Keeps the secret by which the cluster recognizes the inputs that a rerun of `submit --each` seals again. */
 import { randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
-import { mkdtemp, readFile, rename, rm, writeFile } from "node:fs/promises";
+import { mkdtempDisposable, readFile, rename, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { flush } from "../../process/files/flush.ts";
 import { Problem } from "../../process/problem.ts";
@@ -14,15 +14,13 @@ const KEY_FILE = "key";
  * so the secret has its own directory. A rename never replaces a non-empty directory.
  */
 async function createSecret(home: string): Promise<void> {
-  const own = await mkdtemp(`${home}.`);
+  await using own = await mkdtempDisposable(`${home}.`);
   try {
-    await writeFile(join(own, KEY_FILE), randomBytes(32).toString("hex"), { mode: 0o600, flush: true });
-    await flush(own);
-    await rename(own, home);
+    await writeFile(join(own.path, KEY_FILE), randomBytes(32).toString("hex"), { mode: 0o600, flush: true });
+    await flush(own.path);
+    await rename(own.path, home);
   } catch (error) {
     if (!existsSync(home)) throw error;
-  } finally {
-    await rm(own, { recursive: true, force: true });
   }
 }
 
