@@ -9,19 +9,62 @@ import { Machine, START } from "./machine.ts";
 function rejectInputs(machine: Machine, count: number): void {
   for (let nth = 0; nth < count; nth++) {
     machine.submit({ task_id: `bad-${nth}` });
-    const [leaseId = ""] = machine.grant("w", 1);
-    const failure = { error_code: "invalid-input", message: "no", retryable: false };
-    machine.apply({ type: "fail-lease", lease_id: leaseId, worker_id: "w", ...failure });
+    failNext(machine, "invalid-input");
   }
 }
 
-test("a circuit whose only proof loaded a key days ago isn't blamed for bad inputs", () => {
+function withCircuit(): Machine {
   const machine = new Machine();
   machine.apply({
     type: "put-circuit",
     circuit: { name: "merkle", vk_hash: "hash", digest: "digest" },
     definition: { system: "groth16", verifying_key: {} },
   });
+  return machine;
+}
+
+function failNext(machine: Machine, code: string): void {
+  const [leaseId = ""] = machine.grant("w", 1);
+  const failure = { error_code: code, message: "no", retryable: false };
+  machine.apply({ type: "fail-lease", lease_id: leaseId, worker_id: "w", ...failure });
+}
+
+function proveAndDelete(machine: Machine, taskId: string): void {
+  machine.submit({ task_id: taskId });
+  const [leaseId = ""] = machine.grant("w", 1);
+  machine.complete(leaseId, "w");
+  machine.apply({ type: "delete-task", task_id: taskId });
+  expect(machine.coordinator.task(taskId)).toBeUndefined();
+}
+
+test.each([1, 90])(
+  "a proof %i minutes after a mismatch ends the finding, even if it is deleted",
+  (minutes) => {
+    const machine = withCircuit();
+    machine.register("w");
+    proveAndDelete(machine, "earlier");
+    machine.submit({ task_id: "mismatched" });
+    failNext(machine, "wasm-mismatch");
+    machine.pass(minutes * 60_000);
+    expect(machine.coordinator.failingCircuits(machine.time)).toEqual(["merkle"]);
+    proveAndDelete(machine, "later");
+    expect(machine.coordinator.failingCircuits(machine.time)).toEqual([]);
+  },
+);
+
+test("a retried task's mismatch is a finding at once", () => {
+  const machine = withCircuit();
+  machine.register("w");
+  machine.submit({ task_id: "retried" });
+  failNext(machine, "witness-failed");
+  expect(machine.coordinator.failingCircuits(machine.time)).toEqual([]);
+  machine.apply({ type: "retry-task", task_id: "retried" });
+  failNext(machine, "wasm-mismatch");
+  expect(machine.coordinator.failingCircuits(machine.time)).toEqual(["merkle"]);
+});
+
+test("a circuit whose only proof loaded a key days ago isn't blamed for bad inputs", () => {
+  const machine = withCircuit();
   const worker = { worker_id: "w", boot_id: "boot-1", circuits: ["merkle"], labels: {} };
   machine.apply({
     type: "register-worker",

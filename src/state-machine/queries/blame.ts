@@ -40,13 +40,27 @@ function totalsOver(state: State, hour: number, hours: number): Totals {
       .reduce((sum, count) => sum + count, 0);
 }
 
+/** Whether the history counts a proof in a later minute than `time`. It still counts tasks that were deleted. */
+function hasProofSince(state: State, circuit: string, time: Instant, hour: number): boolean {
+  const minute = Math.floor(time / SCALES.minute.step_ms);
+  const nextHour = Math.floor(time / SCALES.hour.step_ms) + 1;
+  const steps = [
+    ...state.history.steps("minute", minute + 1, nextHour * 60 - 1),
+    ...state.history.steps("hour", Math.max(nextHour, hour - SCALES.hour.kept + 1), hour),
+  ];
+  return steps.some(({ circuits }) =>
+    circuits.some(([name, counts]) => name === circuit && (counts[COUNTED.completed] ?? 0) > 0),
+  );
+}
+
 /** Returns whichever is newer among a circuit's latest tasks: a proof, or a mismatch of its files. */
-function latestEvidence(state: State, circuit: string): "proof" | "mismatch" | undefined {
+function latestEvidence(state: State, circuit: string, hour: number): "proof" | "mismatch" | undefined {
   let read = 0;
   for (const { task } of candidates(state, { circuit, statuses: ["completed", "failed"] })) {
     if (task?.circuit === circuit && isFullRecord(task)) {
       if (task.status === "completed") return "proof";
-      if (task.status === "failed" && blamedBy(task.error) === "circuit") return "mismatch";
+      if (task.status === "failed" && blamedBy(task.error) === "circuit")
+        return hasProofSince(state, circuit, task.completed_at ?? state.now, hour) ? "proof" : "mismatch";
     }
     if (++read === TASKS_READ_MAX) break;
   }
@@ -56,7 +70,7 @@ function latestEvidence(state: State, circuit: string): "proof" | "mismatch" | u
 function isFailingCircuit(state: State, circuit: string, hour: number, today: Totals): boolean {
   const failed = today(circuit, COUNTED.failed);
   if (failed === 0) return false;
-  const evidence = latestEvidence(state, circuit);
+  const evidence = latestEvidence(state, circuit, hour);
   if (evidence !== undefined) return evidence === "mismatch";
   if (today(circuit, COUNTED.completed) > 0) return false;
   // The task with the mismatch may have been deleted.
@@ -79,7 +93,7 @@ export function failingCircuits(state: State, now: Instant): readonly string[] {
   const hour = Math.floor(now / SCALES.hour.step_ms);
   // A proof can only shorten the list, so it doesn't outdate an empty one.
   const keyOf = ({ length }: readonly string[]): string =>
-    `${hour} ${failed} ${state.circuits.changes} ${length > 0 && completed}`;
+    `${hour} ${state.tasks.failed_changes} ${state.circuits.changes} ${length > 0 && completed}`;
   const last = known.get(state);
   if (last !== undefined && last.key === keyOf(last.failing)) return last.failing;
   const names = state.circuits.all().flatMap(({ name, retired }) => (retired ? [] : name));
