@@ -8,7 +8,7 @@ drivers=$PWD/test/clients/drivers
 provers=$PWD/test/clients/provers
 
 python3 -m venv "$work/python"
-"$work/python/bin/pip" install --quiet ruff==0.17.9 mypy==2.5.0 httpx2==2.19.0 -r examples/service/requirements.txt
+"$work/python/bin/pip" install --quiet ruff==0.17.9 mypy==2.5.0 httpx2==2.19.1 -r examples/service/requirements.txt
 ruff=(--no-cache --config clients/python/pyproject.toml clients/python/troika examples/{python,service}/*.py "$drivers/driver.py" "$provers/prover.py")
 "$work/python/bin/ruff" format --check "${ruff[@]}"
 "$work/python/bin/ruff" check "${ruff[@]}"
