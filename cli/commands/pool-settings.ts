@@ -48,7 +48,11 @@ export const SETTINGS: readonly (readonly [variable: string, flag: string, meani
     "--rapidsnark <path>",
     "path to rapidsnark's prover, for Groth16 on BN254 and in place of snarkjs",
   ],
-  ["GROTH16_PROVER", "--groth16-prover <name>", "built-in (the default), built-in-no-avx2 or snarkjs"],
+  [
+    "GROTH16_PROVER",
+    "--groth16-prover <name>",
+    "built-in (the default), built-in-no-ifma, built-in-no-avx2 or snarkjs",
+  ],
   ["PREFETCH", "--prefetch <n>", "number of tasks to fetch before a thread is free; by default 1"],
   ["MAX_PROOFS", "--max-proofs <n>", "maximum concurrent proofs across threads and commands"],
   [

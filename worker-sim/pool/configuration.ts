@@ -28,8 +28,8 @@ export interface PoolConfiguration extends MachineLimits {
   readonly proof_cores?: number | undefined;
   /** The absolute path of rapidsnark, which proves Groth16 on BN254, and replaces snarkjs for other keys. */
   readonly rapidsnark?: string;
-  /** Turns off the built-in prover's use of AVX2, or replaces that prover with snarkjs. */
-  readonly groth16_prover?: "built-in-no-avx2" | "snarkjs";
+  /** Turns off the built-in prover's use of IFMA, or of both IFMA and AVX2, or replaces that prover with snarkjs. */
+  readonly groth16_prover?: "built-in-no-ifma" | "built-in-no-avx2" | "snarkjs";
   /** How many extra tasks to lease while all threads are busy. Defaults to 1. */
   readonly prefetch?: number | undefined;
   /** Names or patterns of the circuits to prove. Defaults to all that the pool can prove. */
@@ -122,8 +122,13 @@ function parseLabels(text: string): Readonly<Record<string, string>> {
   return Object.fromEntries(labels);
 }
 
-function oneOf(name: string, text: string | undefined, words: readonly string[]): string | undefined {
-  if (!text || words.includes(text)) return text;
+function oneOf<Word extends string>(
+  name: string,
+  text: string | undefined,
+  words: readonly Word[],
+): Word | undefined {
+  const word = words.find((each) => each === text);
+  if (!text || word) return word;
   throw new SettingProblem(name, `is "${text}", but it must be ${words.join(" or ")}.`);
 }
 
@@ -147,6 +152,7 @@ export function readPoolConfiguration(env: NodeJS.ProcessEnv): PoolConfiguration
   const token = env.TROIKA_TOKEN_FILE ? tokenFile(env.TROIKA_TOKEN_FILE) : env.TROIKA_TOKEN;
   const groth16Prover = oneOf("GROTH16_PROVER", env.GROTH16_PROVER, [
     "built-in",
+    "built-in-no-ifma",
     "built-in-no-avx2",
     "snarkjs",
   ]);
@@ -162,9 +168,7 @@ export function readPoolConfiguration(env: NodeJS.ProcessEnv): PoolConfiguration
       affordableThreads(allowedMemory(memory), proofCores),
     proof_cores: proofCores,
     ...(env.RAPIDSNARK ? { rapidsnark: program("RAPIDSNARK", env.RAPIDSNARK) } : {}),
-    ...(groth16Prover === "snarkjs" || groth16Prover === "built-in-no-avx2"
-      ? { groth16_prover: groth16Prover }
-      : {}),
+    ...(groth16Prover && groth16Prover !== "built-in" ? { groth16_prover: groth16Prover } : {}),
     ...(token ? { token } : {}),
     ...(env.LABELS ? { labels: parseLabels(env.LABELS) } : {}),
     max_proofs: parseInteger("MAX_PROOFS", env.MAX_PROOFS, 1, THREADS_MAX),

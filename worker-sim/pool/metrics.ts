@@ -80,7 +80,7 @@ export class PoolMetrics {
       family(
         "troika_pool_prover_faults_total",
         "counter",
-        "Proofs that fell back to snarkjs after the built-in prover failed.",
+        "Proofs that fell back to snarkjs, or from IFMA to WebAssembly, after a fault in the built-in prover.",
         [[this.#proverFaults]],
       ),
       family(

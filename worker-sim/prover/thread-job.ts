@@ -79,6 +79,8 @@ export interface ThreadJob
   readonly to_verify?: ThreadProof;
   /** If set, the thread only loads the key for the built-in prover. */
   readonly load_key?: true;
+  /** Lets the built-in prover use the IFMA kernel. The dispatcher sets this. */
+  readonly ifma?: boolean;
   /**
    * Set when snarkjs runs because the built-in prover failed. A fallback's memory reservation doesn't cover
    * extra threads or a cached engine, so snarkjs runs single-threaded and is freed afterward.

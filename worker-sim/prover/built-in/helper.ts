@@ -9,6 +9,7 @@ import { saveCompileCache } from "../../machine/compile-cache.ts";
 import { collectNow, collectOnRequest } from "../../machine/garbage-collection.ts";
 import { groupOf } from "../common/buckets.ts";
 import { CURVE_NAMES } from "../common/curve-parameters.ts";
+import { switchIfma } from "../common/ifma/switch.ts";
 import { type Precomputation, precompute } from "../common/msm.ts";
 import { msmStage } from "../common/msm-table.ts";
 import { adoptCode } from "../common/shared-code.ts";
@@ -32,6 +33,7 @@ function lowerPriority(priority: number): void {
 function handleRequest(
   request: Exclude<Request, { type: "collect" }>,
 ): Precomputation | DerivedBases | undefined {
+  if ("ifma" in request) switchIfma(request.ifma);
   if (request.type === "derive") {
     lowerPriority(PRIORITY_LOW);
     return derive(request.source);

@@ -10,6 +10,7 @@ import { MessageChannel, type MessagePort, Worker, type WorkerOptions } from "no
 import { compileCacheOptions } from "../../machine/compile-cache.ts";
 import { collectAfter, GARBAGE_AGE_MAX_MS } from "../../machine/garbage-collection.ts";
 import type { Help } from "../common/help.ts";
+import { usesIfma } from "../common/ifma/switch.ts";
 import type { Bases } from "../common/msm.ts";
 import { type SharedCode, sharedCode } from "../common/shared-code.ts";
 import { abandon, hasUnclaimedParts, isFinished } from "../common/stages.ts";
@@ -34,9 +35,9 @@ export type Request =
    */
   | { readonly type: "prepare"; readonly code: SharedCode }
   /** `code` is what the pool has compiled since the helper last received any, such as another curve's. */
-  | { readonly type: "join"; readonly work: Work; readonly recalled: Int32Array; readonly code: SharedCode }
-  | { readonly type: "precompute"; readonly bases: Bases; readonly width: number }
-  | { readonly type: "derive"; readonly source: DerivationSource };
+  | ({ readonly type: "join"; readonly recalled: Int32Array } & Offer)
+  | { readonly type: "precompute"; readonly bases: Bases; readonly width: number; readonly ifma: boolean }
+  | { readonly type: "derive"; readonly source: DerivationSource; readonly ifma: boolean };
 
 /** What a proving thread needs to ask for helpers. The port must be transferred to that thread. */
 export interface HelpLink {
@@ -59,11 +60,14 @@ export interface HelpedJob {
 interface Offer {
   readonly work: Work;
   readonly code: SharedCode;
+  /** Helpers use the same kernel as the proving thread. */
+  readonly ifma: boolean;
 }
 
 interface Job {
   /** The work that the job most recently offered to helpers. A PLONK proof offers new work in each round. */
   work?: Work | undefined;
+  ifma?: boolean;
   buffers?: BufferRecord;
 }
 
@@ -89,7 +93,7 @@ const sharedInteger = () => new Int32Array(new SharedArrayBuffer(4));
 export function helpThrough({ port, cores, running }: HelpLink): Help<Work> {
   return {
     cores: () => Math.ceil(cores / Math.max(1, Atomics.load(running, 0))),
-    offer: (work) => port.postMessage({ work, code: sharedCode() } satisfies Offer),
+    offer: (work) => port.postMessage({ work, code: sharedCode(), ifma: usesIfma() } satisfies Offer),
   };
 }
 
@@ -134,10 +138,11 @@ export class Helpers {
   begin(): HelpedJob {
     const job: Job = {};
     const { port1, port2 } = new MessageChannel();
-    port1.on("message", ({ work, code }: Offer) => {
+    port1.on("message", ({ work, code, ifma }: Offer) => {
       this.#code = { ...code, ...this.#code };
       if (job.work !== undefined) collectAfter(job.work.scalar_count);
       if (this.#jobs.has(job)) job.work = work;
+      job.ifma = ifma;
       job.buffers = { scalars: work.scalar_count };
       this.#assign();
     });
@@ -209,7 +214,7 @@ export class Helpers {
     Atomics.store(recalled, 0, 0);
     const code = Object.fromEntries(Object.entries(this.#code).filter(([name]) => !(name in helper.code)));
     helper.code = this.#code;
-    worker.postMessage({ type: "join", work, recalled, code } satisfies Request);
+    worker.postMessage({ type: "join", work, recalled, code, ifma: job.ifma === true } satisfies Request);
   }
 
   #setIdle(helper: Helper): void {

@@ -25,6 +25,7 @@ import {
   precomputationAdditions,
   windowsOf,
 } from "../common/costs.ts";
+import { usesIfma } from "../common/ifma/switch.ts";
 import type { Bases, Precomputation } from "../common/msm.ts";
 import type { DerivedBases } from "../groth16/key.ts";
 import { type Request, START_ADDITIONS, startHelper } from "./helpers.ts";
@@ -89,6 +90,9 @@ function withPrecomputations(
   ]);
   return { ...key, bases: Object.fromEntries(changed) };
 }
+
+/** Returns the key as it was loaded, without any points that the pool has computed since. */
+export const asLoaded = (key: LoadedKey): LoadedKey => withPrecomputations(withoutDerivedPoints(key));
 
 /**
  * Caches proving keys by their file paths. The path of a registered circuit's key contains its hash, so a
@@ -384,7 +388,7 @@ export class KeyCache {
       this.#building = { helper, bytes: 0 };
       void helper.terminate();
     });
-    helper.postMessage({ type: "precompute", bases, width } satisfies Request);
+    helper.postMessage({ type: "precompute", bases, width, ifma: usesIfma() } satisfies Request);
     await once(helper, "exit").catch(() => {});
     this.#building = undefined;
     // If the key or its derived points were evicted in the meantime, the result is unused, so free it.

@@ -39,7 +39,7 @@ export function loadAnyKey(path: string, header: ProvingKey): Promise<LoadedKey>
 export function proveUnchecked(
   key: LoadedKey,
   witness: Uint32Array,
-  help: Help<Work>,
+  help: Help<Work> | undefined,
 ): ProofSizes & { readonly proof: Record<string, unknown> } {
   if ("wires" in key) {
     const size: MsmSize = ["powers", key.bases.powers.indexes.length];

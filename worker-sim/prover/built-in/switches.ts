@@ -15,6 +15,7 @@ import { ADDRESS_LIMIT } from "../../machine/address-space.ts";
 import type { Machine } from "../../machine/admission-control.ts";
 import { collectEverywhere } from "../../machine/garbage-collection.ts";
 import type { MsmSize } from "../common/costs.ts";
+import { usesIfma } from "../common/ifma/switch.ts";
 import type { Bases } from "../common/msm.ts";
 import type { DerivationSource } from "../groth16/derivation.ts";
 import { derivationCosts, proofAdditions } from "../groth16/domain-costs.ts";
@@ -282,7 +283,7 @@ export class Switches {
       void helper.terminate();
     });
     signal.addEventListener("abort", () => void helper.terminate());
-    helper.postMessage({ type: "derive", source } satisfies Request);
+    helper.postMessage({ type: "derive", source, ifma: usesIfma() } satisfies Request);
     this.#exit = new Promise((resolve) => helper.once("exit", resolve));
     await this.#exit;
     return derived;

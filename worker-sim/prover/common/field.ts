@@ -17,6 +17,7 @@ import {
   type Address,
   add,
   type Code,
+  type ControlFlow,
   Generator,
   load,
   loadAddress,
@@ -100,12 +101,25 @@ interface Half {
   excess?: Code;
 }
 
+/** The operations that the WebAssembly kernel and the IFMA kernel both have. */
+export interface VectorField
+  extends Pick<
+    Field,
+    "reserve" | "add" | "subtract" | "subtractFromSigned" | "multiply" | "gather" | "scatter"
+  > {
+  readonly generator: ControlFlow;
+  readonly lanes: number;
+  readonly vectorBytes: number;
+}
+
 /**
  * Generates WebAssembly for field arithmetic. Each operation appends code to the function that `generator` is
  * currently defining. An operation's result may overwrite one of its arguments.
  */
 export class Field {
   readonly generator = new Generator();
+  readonly lanes = LANES;
+  readonly vectorBytes: number;
   readonly order: bigint;
   readonly format: Format;
   readonly bounds: Bounds;
@@ -129,6 +143,7 @@ export class Field {
   #origin: Code = [];
 
   constructor(order: bigint, format: Format) {
+    this.vectorBytes = format.vectorBytes;
     this.order = order;
     this.format = format;
     this.bounds = boundsOf(order, format);

@@ -25,7 +25,7 @@ const HEADER = [0, 0x61, 0x73, 0x6d, 1, 0, 0, 0];
 const SECTION = { type: 1, import: 2, function: 3, export: 7, code: 10 };
 const TYPE = { i32: 0x7f, v128: 0x7b, function: 0x60, none: 0x40 };
 const KIND = { function: 0, memory: 2 };
-const OP = {
+export const OP = {
   loop: 0x03,
   end: 0x0b,
   branchIf: 0x0d,
@@ -101,6 +101,9 @@ interface Definition {
   /** The types of the function's local variables, excluding its parameters. */
   readonly variables: number[];
 }
+
+/** What a back end offers to code that is written once for WebAssembly and for x64. */
+export type ControlFlow = Pick<Generator, "define" | "keepAddress" | "loop">;
 
 export class Generator {
   readonly #functions: Definition[] = [];

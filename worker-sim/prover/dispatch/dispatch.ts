@@ -10,13 +10,15 @@
 // used, snarkjs generates both.
 //
 // If the failed proof used derived points, the built-in prover first retries without them. They are discarded
-// only if that retry succeeds.
+// only if that retry succeeds. Likewise, a proof that failed on the IFMA kernel is repeated with the
+// WebAssembly before snarkjs runs, and only its success turns IFMA off.
 
 import { isProverFailure, ProverError, unsatisfiedKeyError } from "../../failures/prover-error.ts";
 import { collectEverywhere } from "../../machine/garbage-collection.ts";
-import { hasDerivedPoints, KeyCache, withoutDerivedPoints } from "../built-in/key-cache.ts";
+import { asLoaded, hasDerivedPoints, KeyCache, withoutDerivedPoints } from "../built-in/key-cache.ts";
 import type { LoadedKey } from "../built-in/protocols.ts";
 import type { SwitchOptions } from "../built-in/switches.ts";
+import { switchIfma, usesIfma } from "../common/ifma/switch.ts";
 import { zkeyOf } from "../files/built-in-files.ts";
 import type { ThreadJob, ThreadResponse, ThreadResult, Unproved } from "../thread-job.ts";
 import { RecompiledCalculators, type RecompileOptions } from "./recompiled-calculators.ts";
@@ -41,6 +43,8 @@ export interface DispatchOptions extends SwitchOptions, RecompileOptions {
    * for that key.
    */
   readonly onFault?: (circuit: string) => void;
+  /** Called when the WebAssembly succeeds where the IFMA kernel failed. From then on, no proof uses IFMA. */
+  readonly onIfmaFault?: () => void;
 }
 
 export interface Dispatcher {
@@ -104,24 +108,30 @@ export function createDispatcher(runOnThread: RunOnThread, options: DispatchOpti
     return second;
   }
 
-  /** Loads the key if necessary, and runs the built-in prover. Returns undefined if it can't load the key. */
+  /**
+   * Loads the key if necessary, and runs the built-in prover. Returns undefined if it can't load the key.
+   *
+   * @param copy "fresh" bypasses the cache, and "as loaded" leaves out the precomputed and derived points.
+   */
   async function proveBuiltIn(
     job: ThreadJob,
     deadlineMs: number,
     signal?: AbortSignal,
-    { bypassCache = false } = {},
+    copy: "cached" | "as loaded" | "fresh" = "cached",
   ): Promise<ThreadResult | undefined> {
     const zkey = zkeyOf(job);
     async function load(): Promise<LoadedKey | undefined> {
       if (!triesBuiltIn(zkey)) return undefined;
-      const response = await runOrThrow({ ...job, input: undefined, load_key: true }, undefined, signal);
+      const loading = { ...job, input: undefined, load_key: true, ifma: false } as const;
+      const response = await runOrThrow(loading, undefined, signal);
       if (response.type === "unsuited") forSnarkjs.set(zkey, "unsuited");
       return response.type === "loaded" ? response.key : undefined;
     }
     calculators.shrink();
     const use = await keys.begin(zkey, signal);
     try {
-      const key = await (bypassCache ? load() : keys.load(use, load, signal));
+      const loaded = await (copy === "fresh" ? load() : keys.load(use, load, signal));
+      const key = loaded && copy === "as loaded" ? asLoaded(loaded) : loaded;
       const remainingMs = deadlineMs - performance.now();
       const response = key && (await proveWith({ ...job, max_runtime_ms: remainingMs }, key, signal));
       if (response?.type === "unproved") return response;
@@ -177,7 +187,8 @@ export function createDispatcher(runOnThread: RunOnThread, options: DispatchOpti
         return runWithoutKey(job, signal);
       const zkey = zkeyOf(job);
       const deadlineMs = performance.now() + (job.max_runtime_ms ?? Infinity);
-      const first = triesBuiltIn(zkey) ? await proveBuiltIn(job, deadlineMs, signal) : undefined;
+      const ifma = usesIfma();
+      let first = triesBuiltIn(zkey) ? await proveBuiltIn({ ...job, ifma }, deadlineMs, signal) : undefined;
       if (first?.type === "proved") return first;
       if (first?.type === "unproved" && isDiagnosed(job, first)) return first;
       if (first?.type === "unproved" && job.is_mismatched) {
@@ -185,12 +196,20 @@ export function createDispatcher(runOnThread: RunOnThread, options: DispatchOpti
         // fail the same way twice. We bypass the cache, which keeps its copy while other proofs are using it.
         // This proof's memory reservation covers the extra copy.
         keys.forget(zkey);
-        const second = await proveBuiltIn(job, deadlineMs, signal, { bypassCache: true }).finally(
-          collectEverywhere,
-        );
+        const second = await proveBuiltIn(job, deadlineMs, signal, "fresh").finally(collectEverywhere);
         if (second !== undefined) return compare(job, first, second);
       }
       if (triesBuiltIn(zkey) && confirmed.has(job.task_id)) throw unsatisfiedKeyError(job.circuit);
+      if (first?.type === "unproved" && ifma) {
+        // Keys are always loaded with the WebAssembly, but IFMA may have computed their other points.
+        first = await proveBuiltIn(job, deadlineMs, signal, "as loaded");
+        if (first?.type === "proved") {
+          keys.forget(zkey);
+          if (usesIfma()) options.onIfmaFault?.();
+          switchIfma(false);
+          return first;
+        }
+      }
       const isFallback = triesBuiltIn(zkey) || forSnarkjs.get(zkey) === "failed";
       await beforeSnarkjs?.();
       const made = await runWithoutKey({ ...job, is_fallback: isFallback }, signal).catch(

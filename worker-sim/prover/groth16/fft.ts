@@ -31,6 +31,7 @@ import type { Field } from "../common/field.ts";
 import { type Instance, plus } from "../common/generator.ts";
 import { bufferOf, LANES, SCALAR_R as R, range, SCALAR_VECTOR_BYTES, writeVector } from "../common/limbs.ts";
 import { DOMAIN_MAX } from "../common/limits.ts";
+import { defineLineFft, LineFft } from "../common/line-fft.ts";
 import { bitReverse, log2, rootOfUnity } from "../common/roots.ts";
 import type { Stage } from "../common/stages.ts";
 import type { CurveName } from "../files/binary-files.ts";
@@ -81,11 +82,6 @@ export function defineFft(field: Field) {
   // input vector rotated by d lanes, and entry d of `factors` is what that rotation is multiplied by.
   const [factors, rotated] = [field.reserve(LANES), field.reserve(LANES)];
   generator.define("multiply", (out, a, b) => field.multiply(out, [[a, b]]));
-  generator.define("butterflies", (first, distance, twiddle) =>
-    generator.loop(first, plus(first, distance), V, (x) =>
-      field.butterfly(x, generator.keepAddress(plus(x, distance)), twiddle),
-    ),
-  );
   for (const transform of ["coset", "derivative"] as const) {
     // Advances `factors` to a later frequency by multiplying each factor by its step. The exception is the
     // derivative's factor for d = 0, which grows additively. Its step is stored negated, so we subtract it.
@@ -140,6 +136,7 @@ export function defineFft(field: Field) {
     twiddle: field.reserve(),
     line: field.reserve(3 * LINE_ROWS_MAX),
     crossed_line: field.reserve(3 * LINE_ROWS_MAX),
+    line_fft: defineLineFft(field),
   };
 }
 
@@ -156,15 +153,18 @@ export class Fft {
   readonly #bytes: Buffer;
   readonly #at;
   readonly #run;
+  readonly #lineFft: LineFft;
   /** The domain for which `first_factors` and `steps` were computed. */
   #domain = 0;
 
   constructor(
     curve: CurveName,
     kind: Transform,
-    { doubles, routine }: Instance,
+    instance: Instance,
     addresses: ReturnType<typeof defineFft>,
   ) {
+    const { doubles, routine } = instance;
+    this.#lineFft = new LineFft(curve, instance, addresses.line_fft);
     this.#curve = curve;
     this.#kind = kind;
     this.#rowBytes = ROW_BYTES[kind];
@@ -173,7 +173,6 @@ export class Fft {
     this.#at = { ...addresses, ...addresses.crossings[kind] };
     this.#run = {
       multiply: routine("multiply"),
-      butterflies: routine("butterflies"),
       advance: routine(`advance ${kind}`),
       cross: routine(`cross ${kind}`),
     };
@@ -252,7 +251,7 @@ export class Fft {
   #transform(first: number, count: number, { roots, table }: Twiddles, block: number): void {
     if (count === 1) return;
     const { one, leading, twiddle } = this.#at;
-    const { multiply, butterflies } = this.#run;
+    const { multiply } = this.#run;
     const lastRound = log2(count) - 1;
     if (block > 0) {
       const last = leading + lastRound * V;
@@ -261,16 +260,11 @@ export class Fft {
         if ((block >> k) & 1) multiply(last, last, roots + (k + lastRound) * V);
       for (let at = last; at > leading; at -= V) multiply(at - V, at, at);
     }
-    // The recursion is depth first, so that the later rounds work in the cache.
-    const split = (at: number, round: number, index: number): void => {
-      const half = (count * this.#rowBytes) >> (round + 1);
-      if (block > 0) multiply(twiddle, leading + round * V, table + index * V);
-      butterflies(at, half, block > 0 ? twiddle : table + index * V);
-      if (round === lastRound) return;
-      split(at, round + 1, 2 * index);
-      split(at + half, round + 1, 2 * index + 1);
-    };
-    split(first, 0, 0);
+    this.#lineFft.run(first, count, this.#rowBytes, (round, index) => {
+      if (block === 0) return table + index * V;
+      multiply(twiddle, leading + round * V, table + index * V);
+      return twiddle;
+    });
   }
 
   #fillTwiddles({ roots, table }: Twiddles, finestRoot: bigint): void {

@@ -66,10 +66,8 @@ function fillTwiddles(workspace: Workspace, count: number): void {
 
 /** Transforms `count` vectors of `line` in place, and leaves them in bit-reversed order. */
 function transformLine(workspace: Workspace, count: number): void {
-  const { butterflies, fft } = workspace;
-  const { line, twiddles } = fft;
-  for (let blocks = 1, half = (count * V) >> 1; blocks < count; blocks <<= 1, half >>= 1)
-    for (let i = 0; i < blocks; i++) butterflies(line + 2 * i * half, half, twiddles + (blocks + i) * V);
+  const { line, twiddles } = workspace.fft;
+  workspace.lineFft.run(line, count, V, (round, block) => twiddles + ((1 << round) + block) * V);
 }
 
 function transform(

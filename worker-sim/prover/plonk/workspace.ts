@@ -7,7 +7,7 @@
 
 import { CURVES, perCurve } from "../common/curve-parameters.ts";
 import { Field } from "../common/field.ts";
-import { instantiate, plus } from "../common/generator.ts";
+import { instantiate } from "../common/generator.ts";
 import {
   LANES,
   LIMB_BITS,
@@ -20,6 +20,7 @@ import {
   writeVector,
 } from "../common/limbs.ts";
 import { GATES_MAX } from "../common/limits.ts";
+import { defineLineFft, LineFft } from "../common/line-fft.ts";
 import { log2 } from "../common/roots.ts";
 import type { CurveName } from "../files/binary-files.ts";
 
@@ -51,11 +52,6 @@ function compileRoutines(curve: CurveName) {
   generator.define("plus", (out, a, b) => field.add(out, a, b));
   generator.define("minus", (out, a, b) => field.subtract(out, a, b));
   generator.define("turn", (out, a) => field.rotate(out, a));
-  generator.define("butterflies", (first, distance, twiddle) =>
-    generator.loop(first, plus(first, distance), SCALAR_VECTOR_BYTES, (x) =>
-      field.butterfly(x, generator.keepAddress(plus(x, distance)), twiddle),
-    ),
-  );
   const addresses = {
     one: field.constant(R),
     /** Multiplying by this takes an element out of Montgomery form. */
@@ -75,7 +71,9 @@ function compileRoutines(curve: CurveName) {
       power: field.reserve(),
     },
   };
-  const { doubles, routine } = instantiate(field.compile());
+  const scratch = defineLineFft(field);
+  const instance = instantiate(field.compile());
+  const { doubles, routine } = instance;
   return {
     ...addresses,
     doubles,
@@ -87,7 +85,7 @@ function compileRoutines(curve: CurveName) {
     subtract: routine("minus"),
     /** Lane i of the result is lane (i + 1) mod 4 of the argument. */
     rotate: routine("turn"),
-    butterflies: routine("butterflies"),
+    lineFft: new LineFft(curve, instance, scratch),
   };
 }
 

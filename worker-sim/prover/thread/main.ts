@@ -13,6 +13,7 @@ import { saveCompileCache } from "../../machine/compile-cache.ts";
 import { collectAfter, collectOnRequest } from "../../machine/garbage-collection.ts";
 import { assertValid, loadChecked, proveBuiltIn } from "../built-in/checked.ts";
 import { scalarCountOf } from "../built-in/protocols.ts";
+import { switchIfma } from "../common/ifma/switch.ts";
 import { fits } from "../common/limits.ts";
 import {
   BadFile,
@@ -61,6 +62,7 @@ saveCompileCache();
 
 export async function handleJob(order: ThreadRequest): Promise<ThreadResponse> {
   await ready;
+  switchIfma(order.ifma === true);
   try {
     return await execute(order);
   } catch (error) {
