@@ -11,6 +11,12 @@
 //
 // With AGAINST=COMMIT, the last four compare with that commit's built-in prover instead of snarkjs.
 //
+// To compare it with rapidsnark and mzkp (see provers/loaded-peer.ts), where KIND is sha256, poseidon, plonk or fitted:
+//
+//     node bench/circuits.ts peers KIND N CURVE  # one thread's CPU time for a frequently used key
+//     node bench/circuits.ts lone KIND N CURVE   # the elapsed time of one proof on all cores
+//     node bench/circuits.ts peers ZKEY WASM INPUT.json
+//
 // To measure one CURVE (bn128 or bls12381) with 2^16 constraints or 2^14 gates:
 //
 //     node bench/circuits.ts curve CURVE [groth16|plonk]  # whole tasks vs. the commit in AGAINST
@@ -19,8 +25,6 @@
 // To measure the built-in prover alone:
 //
 //     node bench/circuits.ts memory 2
-//     node bench/circuits.ts cores 1040000   # a single proof on all cores of this machine
-//     node bench/circuits.ts plonk-cores 105 # the same for PLONK, with N Poseidon hashes
 //     node bench/circuits.ts main-thread     # how many small tasks a pool's main thread can handle
 //
 // To estimate what happens on a large machine, optionally with AGAINST:
@@ -37,19 +41,17 @@
 //     node bench/circuits.ts frequent-poseidon 126  # the same for N Poseidon hashes, without C++
 //     node bench/circuits.ts against ZKEY WASM INPUT.json  # cold and warm tasks vs. the commit in AGAINST
 //     node bench/circuits.ts witness WASM INPUT.json [CALCULATOR]  # recompiled vs. original vs. C++
-//     node bench/circuits.ts lone 120        # one proof at a time vs. rapidsnark, with N Poseidon hashes
 //     node bench/circuits.ts systems 13      # PLONK and FFLONK vs. Groth16, with N Poseidon hashes
 //     node bench/circuits.ts plonk 26        # PLONK vs. snarkjs in real pools
 //
 // These use BN254 unless a CURVE follows their number, as in `frequent 2 bls12381`: `sha256`, `poseidon`,
-// `memory`, `task`, `frequent`, `frequent-poseidon`, `plonk` and `plonk-cores`. Two blocks or 126 hashes have
+// `memory`, `task`, `frequent`, `frequent-poseidon` and `plonk`. Two blocks or 126 hashes have
 // about 2^16 constraints, and eight blocks or 506 hashes about 2^18.
 //
-// With PLONK, 26 hashes need 2^14 gates, and 105 need 2^16. Set RAPIDSNARK_DIR to include rapidsnark, with
-// its key preloaded, in `task` and `frequent` on BN254. `lone` requires that variable. Set AGAINST to include
-// another commit in `frequent` and `frequent-poseidon`.
+// With PLONK, 26 hashes need 2^14 gates, and 105 need 2^16. Set AGAINST to include another commit in `peers`,
+// `frequent` and `frequent-poseidon`.
 //
-// ROUNDS defaults to 5, and TASKS_PER_TURN to two per core. GROTH16_PROVER=built-in-no-avx2 disables AVX2.
+// ROUNDS defaults to 5, and TASKS_PER_TURN to two per core. GROTH16_PROVER can disable IFMA or AVX2.
 
 import { readFileSync } from "node:fs";
 import { availableParallelism, cpus } from "node:os";
@@ -63,17 +65,17 @@ import { sampleOf } from "../test/proofs/samples.ts";
 import type { Proved } from "../worker-sim/contract/prover.ts";
 import { CURVE_NAMES } from "../worker-sim/prover/common/curve-parameters.ts";
 import type { CurveName } from "../worker-sim/prover/files/binary-files.ts";
+import type { ThreadJob } from "../worker-sim/prover/thread-job.ts";
 import { createProver } from "../worker-sim/prover/thread-prover.ts";
 import { compareArithmetic } from "./provers/arithmetic.ts";
 import { compareOnJob, compareOnMerkle, measureMemory } from "./provers/compare.ts";
-import { measureOnAllCores } from "./provers/cores.ts";
 import { compareOnCurve } from "./provers/curves.ts";
 import { fittedJob } from "./provers/fitted-job.ts";
 import { compareFrequentKey } from "./provers/frequent-key.ts";
-import { compareLoneProofs } from "./provers/lone-proof.ts";
 import { measureMainThread } from "./provers/main-thread.ts";
 import { measureManyThreads } from "./provers/many-threads.ts";
 import { compareWithOtherCommit } from "./provers/other-commit.ts";
+import { compareLoneProofs, compareWithPeers } from "./provers/peers.ts";
 import { comparePlonkTasks } from "./provers/plonk.ts";
 import { poseidonJob, poseidonPaths } from "./provers/poseidon-chain.ts";
 import { replayOnManyCores } from "./provers/replay.ts";
@@ -261,16 +263,26 @@ const [what, ...operands] = process.argv.slice(2);
 const [blocks, constraints] = [Number(operands[0] ?? 2), Number(operands[0] ?? 1_040_000)];
 const hashes = Number(operands[0] ?? 13);
 const chosenCurve = () => curveNamed(operands[1]);
+
+/** Returns the job for the operands `KIND SIZE CURVE`, or `ZKEY WASM INPUT.json`. */
+function chosenJob(): ThreadJob {
+  const [kind, size] = [operands[0], Number(operands[1])];
+  if (kind === "sha256") return sha256Job(size, curveNamed(operands[2]));
+  if (kind === "poseidon") return poseidonJob(size, "groth16", curveNamed(operands[2]));
+  if (kind === "plonk") return poseidonJob(size, "plonk", curveNamed(operands[2]));
+  if (kind === "fitted") return fittedJob(size);
+  const [zkey = "", wasm = "", input = ""] = operands.map((path) => resolve(path));
+  const files = { zkey, wasm };
+  return { circuit: basename(zkey), task_id: "bench", files, input: JSON.parse(readFileSync(input, "utf8")) };
+}
+
 if (what === "merkle") await compareOnMerkle();
 else if (what === "sha256") await compareOnJob(`SHA-256, ${blocks} blocks`, sha256Job(blocks, chosenCurve()));
 else if (what === "poseidon")
   await compareOnJob(`${hashes} Poseidon hashes`, poseidonJob(hashes, "groth16", chosenCurve()));
 else if (what === "fitted") await compareOnJob(`${constraints} constraints`, fittedJob(constraints));
-else if (what === "files") {
-  const [zkey = "", wasm = "", input = ""] = operands.map((path) => resolve(path));
-  const job = { circuit: basename(zkey), task_id: "bench", files: { zkey, wasm } };
-  await compareOnJob(job.circuit, { ...job, input: JSON.parse(readFileSync(input, "utf8")) });
-} else if (what === "task" || what === "frequent") {
+else if (what === "files") await compareOnJob(basename(operands[0] ?? ""), chosenJob());
+else if (what === "task" || what === "frequent") {
   const [zkey = "", wasm = "", calculator = "", input = ""] =
     operands.length > 2 ? operands.map((path) => path && resolve(path)) : sha256Paths(blocks, chosenCurve());
   await (what === "task" ? compareWholeTasks : compareFrequentKey)({ zkey, wasm, calculator, input });
@@ -282,20 +294,14 @@ else if (what === "files") {
 } else if (what === "witness") {
   const [wasm = "", input = "", calculator] = operands.map((path) => resolve(path));
   await compareWitnesses(wasm, input, calculator);
-} else if (what === "lone") {
-  const { RAPIDSNARK_DIR } = process.env;
-  if (!RAPIDSNARK_DIR)
-    throw new Error("Set RAPIDSNARK_DIR to a directory with include/prover.h and lib/librapidsnark.so.");
-  await compareLoneProofs(`${hashes} Poseidon hashes`, poseidonJob(hashes, "groth16"), RAPIDSNARK_DIR);
-} else if (what === "curve" || what === "arithmetic") {
+} else if (what === "peers") await compareWithPeers(chosenJob());
+else if (what === "lone") await compareLoneProofs(chosenJob(), availableParallelism());
+else if (what === "curve" || what === "arithmetic") {
   const curve = curveNamed(operands[0]);
   await (what === "curve" ? compareOnCurve(curve, operands[1]) : compareArithmetic(curve));
 } else if (what === "systems") await compareSystems(hashes);
 else if (what === "memory") await measureMemory(blocks, chosenCurve());
-else if (what === "cores") await measureOnAllCores(`${constraints} constraints`, fittedJob(constraints));
 else if (what === "plonk") await comparePlonkTasks(hashes, chosenCurve());
-else if (what === "plonk-cores")
-  await measureOnAllCores(`PLONK, ${hashes} hashes`, poseidonJob(hashes, "plonk", chosenCurve()));
 else if (what === "replay")
   await replayOnManyCores(constraints, (operands[1] ?? "1,16,32,96").split(",").map(Number));
 else if (what === "threads") await measureManyThreads(constraints, Number(operands[1] ?? 96));

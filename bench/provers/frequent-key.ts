@@ -2,8 +2,7 @@
 //
 // The points are derived once and saved next to the key. We then time end-to-end tasks on real pools: one
 // with that file in its cache, one without derived points, and one that runs the commit in AGAINST. If a
-// native calculator is given, we also measure the first setup with it as the witness command. Set
-// RAPIDSNARK_DIR to include rapidsnark.
+// native calculator is given, we also measure the first setup with it as the witness command.
 
 import { createHash } from "node:crypto";
 import { copyFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
@@ -13,6 +12,8 @@ import { freePort } from "../../test/support/ports.ts";
 import { DERIVED_PREFIX } from "../../worker-sim/artifacts/eviction.ts";
 import { DERIVED_FORMAT, encodeDerived } from "../../worker-sim/prover/built-in/derived-file.ts";
 import { enableAvx2 } from "../../worker-sim/prover/common/avx2.ts";
+import { supportsIfma } from "../../worker-sim/prover/common/ifma/support.ts";
+import { switchIfma } from "../../worker-sim/prover/common/ifma/switch.ts";
 import { readProvingKey } from "../../worker-sim/prover/files/binary-files.ts";
 import { derive } from "../../worker-sim/prover/groth16/derivation.ts";
 import { loadKey } from "../../worker-sim/prover/groth16/key.ts";
@@ -26,13 +27,6 @@ import {
   timeInterleaved,
 } from "./compare.ts";
 import { TASKS_PER_TURN, type TaskPaths, WARM_UP, withTaskPools } from "./whole-task.ts";
-
-/**
- * Enough warm-up proofs for a pool to precompute multiples of a large key's derived points, which it does
- * after about a hundred. We use this only in the comparison with rapidsnark. The other pools are compared
- * with each other, so they all get the same, shorter warm-up.
- */
-const LONG_WARM_UP = 140;
 
 /** Returns the file name of a key's derived points in a pool's cache. */
 function derivedName(zkey: string): string {
@@ -56,6 +50,7 @@ export async function deriveOnce(
   const file = join(directory, derivedName(zkey));
   if (!existsSync(`${file}.ms`)) {
     if (AVX2) enableAvx2();
+    switchIfma(await supportsIfma());
     const key = await loadKey(zkey, await readProvingKey(zkey));
     console.log(`# deriving the points for ${key.header.domain} rows: ${JSON.stringify(key.rows)}`);
     const [before, rss] = [process.cpuUsage(), process.memoryUsage().rss];
@@ -84,7 +79,7 @@ export async function compareFrequentKey(paths: TaskPaths): Promise<void> {
   const work = basename(paths.zkey);
   const { file, ms } = await deriveOnce(paths.zkey);
   const other = await otherCheckout();
-  await withTaskPools(paths, async ({ folder, addPool, addPeer }) => {
+  await withTaskPools(paths, async ({ folder, addPool }) => {
     const ARTIFACTS_DIR = join(folder, "with-points");
     putIntoCache(file, ARTIFACTS_DIR);
     async function warm(contender: Contender): Promise<Contender> {
@@ -101,11 +96,6 @@ export async function compareFrequentKey(paths: TaskPaths): Promise<void> {
     const withWasm = [await addPoolWithPoints("points", false), await warm(addPool("no-points"))];
     if (other) withWasm.push(await warm(addPool("other-commit", { checkout: other })));
     const withCommand = paths.calculator ? [await addPoolWithPoints("points-and-command", true)] : [];
-    const peer = paths.calculator ? addPeer() : undefined;
-    if (peer) {
-      for (const pool of withCommand) await proveMany(pool, LONG_WARM_UP);
-      withCommand.push(await warm(peer));
-    }
 
     const times = await timeInterleaved([...withWasm, ...withCommand], TASKS_PER_TURN);
     printComparison(work, withWasm, times);
