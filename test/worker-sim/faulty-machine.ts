@@ -11,7 +11,7 @@ import type { ThreadRequest } from "../../worker-sim/prover/thread-job.ts";
 export function interceptThreadJobs(change: (order: ThreadRequest) => ThreadRequest): void {
   const { run } = Piscina.prototype;
   const spy = vi.spyOn(Piscina.prototype, "run").mockImplementation(function (this: Piscina, order, options) {
-    return run.call(this, change(order), options);
+    return run.call(this, order.is_ping ? order : change(order), options);
   });
   onTestFinished(() => spy.mockRestore());
 }

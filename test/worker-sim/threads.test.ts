@@ -127,6 +127,37 @@ test.runIf(process.platform === "linux")(
   },
 );
 
+test("a time limit starts only once the thread has started, and so does that of its replacement", () => {
+  const starts = written("");
+  const slowStart = `${written("")}.cjs`;
+  writeFileSync(
+    slowStart,
+    `if (!require("node:worker_threads").isMainThread) {
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 300);
+      require("node:fs").appendFileSync(${JSON.stringify(starts)}, "+");
+    }`,
+  );
+  const script = `(async () => {
+    const [module, starts, job] = process.argv.slice(1);
+    const threads = (await import(module)).startThreads(1, 1, { off: true });
+    for (const isOverdue of [true, false]) {
+      const withinLimit = (run) => {
+        console.log(fs.readFileSync(starts, "utf8"));
+        const overdue = new AbortController();
+        const running = run(overdue.signal);
+        if (isOverdue) overdue.abort();
+        return running;
+      };
+      console.log(await threads.run({ ...JSON.parse(job), withinLimit }).then(({ type }) => type, ({ name }) => name));
+    }
+    await threads.close();
+  })()`;
+  const module = new URL("../../worker-sim/prover/dispatch/threads.ts", import.meta.url).href;
+  const job = JSON.stringify({ ...mul, input: CIRCUITS.mul.input, witness_file: written("") });
+  const output = execFileSync(process.execPath, ["-r", slowStart, "-e", script, module, starts, job]);
+  expect(`${output}`).toBe("+\nAbortError\n++\nwritten\n");
+});
+
 // The next three tests guard against crashes caused by rare races. The crashes are hard to reproduce, so the
 // tests check for their preconditions instead. For the first one, see nodejs/node#53238.
 test("thread modules don't use top-level await, which can crash the pool when a thread is terminated", async () => {

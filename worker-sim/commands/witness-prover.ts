@@ -49,7 +49,7 @@ export function createWitnessProver(options: WitnessProverOptions): WitnessProve
     directory: string,
     [circuit, command]: readonly [RegisteredCircuit, WitnessEntry],
     job: ProofJob,
-    { signal, turn, beforeSnarkjs }: ProveOptions & { readonly signal: AbortSignal },
+    { signal, turn, beforeSnarkjs, offTheClock }: ProveOptions & { readonly signal: AbortSignal },
   ): Promise<Proved> {
     requireAllRead(BUILT_IN_READER, circuit, job);
     const hashes = new Map<string, string>();
@@ -88,7 +88,7 @@ export function createWitnessProver(options: WitnessProverOptions): WitnessProve
         ? { path: taskFiles.witness }
         : await trust.calculate({
             command,
-            job: { ...threadJobOf(circuit, job, { zkey: "", ...files }), task_files: taskFiles },
+            job: { ...threadJobOf(circuit, job, { zkey: "", ...files }), task_files: taskFiles, offTheClock },
             attempt: job.attempt,
             calculators: job.calculators,
             files,
@@ -96,7 +96,13 @@ export function createWitnessProver(options: WitnessProverOptions): WitnessProve
             launch,
             onEnded: (ended) => ends.push(ended),
           });
-      const proved = await threads.prove(job, { signal, files: { witness }, beforeSnarkjs, hashes });
+      const proved = await threads.prove(job, {
+        signal,
+        files: { witness },
+        beforeSnarkjs,
+        offTheClock,
+        hashes,
+      });
       return {
         ...proved,
         ...(calculator && { calculator }),

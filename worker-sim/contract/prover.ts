@@ -27,6 +27,13 @@ export interface Proved {
   readonly onVerdict?: (accepted: boolean) => Promise<Measured>;
 }
 
+/**
+ * Awaits something that a running proof needs, without spending the task's time limit on it.
+ *
+ * @param reason An explanation for users, which the pool sends to the cluster.
+ */
+export type OffTheClock = <Result>(reason: string, wait: Promise<Result>) => Promise<Result>;
+
 export interface ProveOptions {
   readonly signal?: AbortSignal;
   /**
@@ -44,6 +51,7 @@ export interface ProveOptions {
    * needs.
    */
   readonly beforeSnarkjs?: (() => Promise<void>) | undefined;
+  readonly offTheClock?: OffTheClock | undefined;
 }
 
 export interface Prover {

@@ -2,6 +2,7 @@
 
 import type { ListedInput } from "../../src/proofs/inputs/input-list.ts";
 import type { ProofJob } from "../contract/proof-job.ts";
+import type { OffTheClock } from "../contract/prover.ts";
 import type { ProverErrorCode } from "../failures/prover-error.ts";
 import type { HelpLink } from "./built-in/helpers.ts";
 import type { LoadedKey, ProofSizes } from "./built-in/protocols.ts";
@@ -75,6 +76,8 @@ export interface ThreadJob
    * run. This function stays in the main thread.
    */
   readonly withinLimit?: <Result>(run: (overdue: AbortSignal) => Promise<Result>) => Promise<Result>;
+  /** Wraps each wait of a job whose time limit the cluster enforces. It also stays in the main thread. */
+  readonly offTheClock?: OffTheClock | undefined;
   /** If set, the thread only verifies this proof, which another program has made. */
   readonly to_verify?: ThreadProof;
   /** If set, the thread only loads the key for the built-in prover. */
@@ -100,7 +103,9 @@ export interface ThreadJob
   readonly is_key_suspect?: boolean;
 }
 
-export interface ThreadRequest extends Omit<ThreadJob, "withinLimit"> {
+export interface ThreadRequest extends Omit<ThreadJob, "withinLimit" | "offTheClock"> {
+  /** If set, the thread only responds, which shows that it has started. */
+  readonly is_ping?: boolean;
   /** How many cores snarkjs may use. */
   readonly cores: number;
   /** The loaded key and helper link for the built-in prover. If omitted, snarkjs generates the proof. */

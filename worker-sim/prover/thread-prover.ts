@@ -134,7 +134,7 @@ export function createProver({
     size: threads,
     triesBuiltIn,
     takesTurn: ({ circuit, files }) => files !== undefined && circuit !== noop.name,
-    async prove(job, { signal, files, hashes, turn, beforeSnarkjs } = {}) {
+    async prove(job, { signal, files, hashes, turn, beforeSnarkjs, offTheClock } = {}) {
       const { circuit } = job;
       if (!circuits.includes(circuit) && !registered.has(circuit)) {
         throw new ProverError("unknown-circuit", `this prover does not serve ${JSON.stringify(circuit)}`);
@@ -150,17 +150,23 @@ export function createProver({
           const hashes = new Map<string, string>();
           const fetched = await fetchTaskFiles(cache, job, directory, abortSignal, turn, hashes);
           await turn?.begin();
-          return prover.prove(job, { signal: abortSignal, files: fetched, beforeSnarkjs, hashes });
+          return prover.prove(job, {
+            signal: abortSignal,
+            files: fetched,
+            beforeSnarkjs,
+            offTheClock,
+            hashes,
+          });
         });
       }
       if (own?.system === "noir" && cache !== undefined) {
-        const order = noirJobOf(own, job, await filesOf(own, cache), files);
+        const order = { ...noirJobOf(own, job, await filesOf(own, cache), files), offTheClock };
         return withProgram(
           (abortSignal) => cache.attempt((directory) => proveNoir(order, directory, abortSignal)),
           signal,
         );
       }
-      const order = await threadJob(job, files);
+      const order = { ...(await threadJob(job, files)), offTheClock };
       async function inThread(): Promise<Proved> {
         const response = await (proveOrBlame?.({
           job,

@@ -37,6 +37,7 @@ export function reportPhases(options: PhasesOptions): () => Listing {
     let free = freeSlots();
     function phaseOf(job: Job): LeasePhase {
       const { state, stalled, proving_since } = job;
+      if (state === "proving" && job.is_off_the_clock) return "fetching";
       if (state === "starting" || (state === "waiting" && startsNext(job))) return "proving";
       if (state === "reporting") return proving_since === undefined ? "fetching" : "proving";
       if (state !== "fetching") return state;

@@ -91,6 +91,11 @@ export function createDispatcher(runOnThread: RunOnThread, options: DispatchOpti
     return response;
   }
 
+  function beginUse({ offTheClock }: ThreadJob, zkey: string | undefined, signal?: AbortSignal) {
+    const use = keys.begin(zkey, signal);
+    return offTheClock?.("The proof is waiting for memory.", use) ?? use;
+  }
+
   /** Proves with a loaded key. If a failure could be due to derived points, it retries without them. */
   async function proveWith(job: ThreadJob, key: LoadedKey, signal?: AbortSignal) {
     const proving = calculators.run(job, signal, (planned, abort) => runOrThrow(planned, key, abort));
@@ -120,7 +125,9 @@ export function createDispatcher(runOnThread: RunOnThread, options: DispatchOpti
     copy: "cached" | "as loaded" | "fresh" = "cached",
   ): Promise<ThreadResult | undefined> {
     const zkey = zkeyOf(job);
+    const ownLoad = Promise.withResolvers<void>();
     async function load(): Promise<LoadedKey | undefined> {
+      ownLoad.resolve();
       if (!triesBuiltIn(zkey)) return undefined;
       const loading = { ...job, input: undefined, load_key: true, ifma: false } as const;
       const response = await runOrThrow(loading, undefined, signal);
@@ -128,9 +135,12 @@ export function createDispatcher(runOnThread: RunOnThread, options: DispatchOpti
       return response.type === "loaded" ? response.key : undefined;
     }
     calculators.shrink();
-    const use = await keys.begin(zkey, signal);
+    const use = await beginUse(job, zkey, signal);
     try {
-      const loaded = await (copy === "fresh" ? load() : keys.load(use, load, signal));
+      const loading = copy === "fresh" ? load() : keys.load(use, load, signal);
+      // The job that is loading the key may itself be waiting for a thread.
+      await job.offTheClock?.("The proof is waiting for its key.", Promise.race([ownLoad.promise, loading]));
+      const loaded = await loading;
       const key = loaded && copy === "as loaded" ? asLoaded(loaded) : loaded;
       const remainingMs = deadlineMs - performance.now();
       const response = key && (await proveWith({ ...job, max_runtime_ms: remainingMs }, key, signal));
@@ -150,7 +160,7 @@ export function createDispatcher(runOnThread: RunOnThread, options: DispatchOpti
     calculators.shrink();
     // If this job prepares the input for a witness command, the proof will follow shortly. Mark its key as in
     // use, so that the key isn't evicted.
-    const use = await (job.signals_file ? keys.begin(zkeyOf(job), signal) : keys.begin(undefined, signal));
+    const use = await beginUse(job, job.signals_file && zkeyOf(job), signal);
     const running = job.may_recompile
       ? calculators.write(job, signal, (planned, abort) => runOrThrow(planned, undefined, abort))
       : runOrThrow(job, undefined, signal);

@@ -24,7 +24,7 @@ import { witnessError } from "./witness-errors.ts";
 export const MEMORY_PER_ROW = 2_000;
 
 export interface NoirJob
-  extends Pick<ThreadJob, "circuit" | "task_id" | "input" | "task_files" | "expected"> {
+  extends Pick<ThreadJob, "circuit" | "task_id" | "input" | "task_files" | "expected" | "offTheClock"> {
   readonly target: Target;
   readonly vk_hash: string;
   /** Paths of the circuit's files. */

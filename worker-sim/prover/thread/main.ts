@@ -62,6 +62,7 @@ saveCompileCache();
 
 export async function handleJob(order: ThreadRequest): Promise<ThreadResponse> {
   await ready;
+  if (order.is_ping) return { type: "verified" };
   switchIfma(order.ifma === true);
   try {
     return await execute(order);
