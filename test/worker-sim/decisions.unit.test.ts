@@ -115,6 +115,15 @@ test.each([
   expect(prefetchDepth(1, 0, proofMs, witness)).toBe(depth);
 });
 
+test("the prefetch depth stays at its maximum while the time of a witness varies", () => {
+  let depth = 1;
+  const depths = [110, 40, 60, 110, 20].map((ms) => {
+    depth = prefetchDepth(depth, 0, 50, { ms, per_slot: 4 });
+    return depth;
+  });
+  expect(depths).toEqual([8, 8, 8, 8, 8]);
+});
+
 test("machine faults are detected from the prover's output, never from the pool's own error message", () => {
   const output = "out of memory";
   expect(new ProverError("no-proof", "no proof of the circuit out-of-memory-v1").fault).toBe("task");
