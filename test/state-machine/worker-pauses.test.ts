@@ -1,4 +1,4 @@
-/** Tests which failures pause a worker that is busy with a long proof. */
+/** Tests which failures pause a worker, and what that pause delays. */
 import { expect, test } from "vitest";
 import { RULE } from "../../src/state-machine/rules.ts";
 import { Machine } from "./machine.ts";
@@ -33,4 +33,25 @@ test.each([
   }
   expect(machine.task("crashes-0").grants).toBeGreaterThanOrEqual(5);
   expect(machine.coordinator.workerRecord("w")?.paused_until !== undefined).toBe(pauses);
+});
+
+test("a pause that one crashing task has caused doesn't delay a valid task, whose proof ends the pause", () => {
+  const machine = new Machine();
+  const abilities = { capabilities: ["phases"], circuits: ["c"], labels: {} };
+  const worker = { worker_id: "w", boot_id: "boot-1", max_concurrent_tasks: 2, prefetch: 1, ...abilities };
+  machine.apply({ type: "register-worker", worker });
+  machine.submit({ task_id: "crashes", circuit: "c" });
+  const failure = { worker_id: "w", error_code: "exit-1", message: "", retryable: true } as const;
+  for (let round = 0; round < 30; round++) {
+    machine.pass(120_000);
+    for (const leaseId of machine.grant("w", 2))
+      machine.apply({ type: "fail-lease", lease_id: leaseId, ...failure, cause: "machine" });
+  }
+  const pausedUntil = () => machine.coordinator.workerRecord("w")?.paused_until;
+  expect(pausedUntil()).toBeGreaterThan(machine.time + 1_000);
+
+  machine.submit({ task_id: "valid", circuit: "c" });
+  expect(machine.grant("w", 2)).toEqual(["valid.1"]);
+  machine.complete("valid.1", "w");
+  expect([machine.task("valid").status, pausedUntil()]).toEqual(["completed", undefined]);
 });
