@@ -29,12 +29,13 @@ import { startPool } from "./pool.ts";
 import { poseidonJob } from "./provers/poseidon-chain.ts";
 import { sha256Job } from "./provers/sha256.ts";
 
-/** The short case measures more than ten seconds, so that it includes a periodic heartbeat. */
+/** The short case measures at least ten seconds, so that it includes a periodic heartbeat. */
 const CASES = [
-  { name: "50 ms proofs", proof_ms: 50, warm_up: 60, measured: 240, job: () => poseidonJob(24, "groth16") },
-  { name: "2 s proofs of SHA-256", proof_ms: 2_000, warm_up: 3, measured: 5, job: () => sha256Job(8) },
+  { name: "50 ms proofs", proof_ms: 50, warm_up: 40, measured: 200, job: () => poseidonJob(24, "groth16") },
+  { name: "2 s proofs of SHA-256", proof_ms: 2_000, warm_up: 3, measured: 3, job: () => sha256Job(8) },
 ];
 const ROUND_TRIPS_MS = [0, 80];
+const SUBMITTED_AT_ONCE = 20;
 const STAND_IN = join(import.meta.dirname, "provers/stand-in.ts");
 
 const { values: flags } = parseArgs({
@@ -78,12 +79,14 @@ async function measure(
 ): Promise<number> {
   const entry = { run: [process.execPath, STAND_IN, String(proof_ms), RESPONSE, TIMES], job: "{witness}" };
   writeFileSync(PROVERS_FILE, JSON.stringify({ circuits: { [circuit]: entry } }));
-  const taskIds: string[] = [];
-  while (taskIds.length < warm_up + measured) {
+  const submit = async () => {
     // An empty array makes the input unique without setting any signal, so the same proof fits every task.
     const task = { input: { ...Object(input), [`task_${++submitted}`]: [] } };
-    taskIds.push((await client.tasks.submit(circuit, task)).task_id);
-  }
+    return (await client.tasks.submit(circuit, task)).task_id;
+  };
+  const taskIds: string[] = [];
+  for (let left = warm_up + measured; left > 0; left -= SUBMITTED_AT_ONCE)
+    taskIds.push(...(await Promise.all(Array.from({ length: Math.min(left, SUBMITTED_AT_ONCE) }, submit))));
   const variables = { PROVERS_FILE, CIRCUITS: circuit, ARTIFACTS_DIR: join(directory, "cache") };
   const pool = startPool(url, `pool-${submitted}`, availableParallelism(), checkout, variables);
   // Don't compete with the pool for the CPU by following each task.
