@@ -16,6 +16,8 @@ const RECENT_PROOFS = 10;
  */
 const MEASURE_MS = { first: 50, max: 2_000, growth: 1.1 };
 const WAIT_MS = 50;
+/** A proof starts without waiting for the disk to be measured if it had this much to spare this recently. */
+const AMPLE = { bytes: 1e9, ms: 500 };
 /**
  * If a proof fails with fewer than this many bytes free, we assume that it failed because the disk was full.
  */
@@ -57,6 +59,8 @@ export class Workspaces {
   readonly #all = new Set<Workspace>();
   /** The peak disk usage of each circuit's recent proofs, in bytes. */
   readonly #recent = new Map<string, readonly number[]>();
+
+  #lastFree = { at: -Infinity, bytes: 0 };
 
   /** @param directory The cache's root directory. */
   constructor(directory: string) {
@@ -149,7 +153,20 @@ export class Workspaces {
   async fitsAll(): Promise<boolean> {
     const open = [...this.#all].filter(({ state }) => state === "fetching" || state === "proving");
     const bytes = open.reduce((sum, one) => sum + Math.max(0, this.#expected(one) - one.written), 0);
-    return (await freeBytes(this.#directory)) >= bytes;
+    return (await this.#measureFree()) >= bytes;
+  }
+
+  async #measureFree(): Promise<number> {
+    this.#lastFree = { at: performance.now(), bytes: await freeBytes(this.#directory) };
+    return this.#lastFree.bytes;
+  }
+
+  /** Returns the free space, or a recent measurement of it if that is far more than `needed`. */
+  async #freeFor(needed: number): Promise<number> {
+    const { at, bytes } = this.#lastFree;
+    const inputBytes = [...this.#all].reduce((sum, one) => sum + one.input_bytes, 0);
+    const isAmple = performance.now() - at < AMPLE.ms && bytes > needed + inputBytes + AMPLE.bytes;
+    return isAmple ? bytes : this.#measureFree();
   }
 
   /**
@@ -161,7 +178,8 @@ export class Workspaces {
       [...this.#all].filter((other) => other !== own && other.state === state);
     const needed = () => this.reserved([own, ...others("proving")]);
     for (;;) {
-      const [bytes, free] = [needed(), await freeBytes(this.#directory)];
+      const bytes = needed();
+      const free = await this.#freeFor(bytes);
       const fits = await this.#ensureSpace(bytes, free, others("fetching"));
       signal.throwIfAborted();
       if (needed() > bytes) continue;

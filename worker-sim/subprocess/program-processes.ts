@@ -7,6 +7,12 @@ import type { Guarded } from "../../process/guarded.ts";
 import { processIds, statOf } from "../../process/proc.ts";
 import { hasMark } from "../machine/orphans.ts";
 
+/** Lets the steps between two jobs share one list, because listing /proc is slow. */
+export const RECENT_MS = 5;
+
+/** Lists a program's running processes. If `maxAgeMs` is given, a list that is that recent may be reused. */
+export type ListProcesses = (maxAgeMs?: number) => readonly number[];
+
 /**
  * Returns a function that lists the program's running processes.
  *
@@ -16,10 +22,10 @@ export function followProcesses(
   program: Pick<Guarded, "guard" | "group">,
   mark: string,
   older: readonly number[],
-): () => readonly number[] {
+): ListProcesses {
   /** Whether each process belongs to the program. */
   let known = new Map(older.map((pid) => [pid, false]));
-  return () => {
+  function list(): readonly number[] {
     const [guard, group] = [program.guard, program.group()];
     if (process.platform !== "linux") return group !== undefined && isGroupAlive(group) ? [group] : [];
     const now = new Map<number, boolean>();
@@ -34,5 +40,11 @@ export function followProcesses(
       now.set(pid, known.get(pid) ?? (pid !== guard && isOwn(pid)));
     known = now;
     return [...now.keys()].filter((pid) => now.get(pid) && statOf(pid)?.zombie === false);
+  }
+  let last: { readonly at: number; readonly pids: readonly number[] } = { at: -Infinity, pids: [] };
+  return (maxAgeMs = 0) => {
+    const at = performance.now();
+    if (at - last.at >= maxAgeMs) last = { at, pids: list() };
+    return last.pids;
   };
 }

@@ -4,7 +4,7 @@
  */
 
 import { isUtf8 } from "node:buffer";
-import { open } from "node:fs/promises";
+import { closeSync, constants, fstatSync, openSync, readFileSync, statSync } from "node:fs";
 import type { z } from "zod";
 import { parseJson } from "../../src/api/json-file.ts";
 import { factsOf, hasResultFile } from "../../src/proofs/systems/catalog.ts";
@@ -32,10 +32,10 @@ export async function readResult(
   const output = systemNamed(system)?.output;
   if (output === undefined) throw noProof(`this version of the pool can't read ${system} proofs`);
   const binary = protocolNamed(system)?.dialect !== undefined;
-  const proof = await readContent(paths.proof, binary);
+  const proof = readContent(paths.proof, binary);
   if (proof === undefined) return parseOutput(output, fromStdout(output, stdout));
   if (factsOf(system)?.states !== "signals") return parseOutput(output, proof);
-  const signals = await readContent(paths.public, binary);
+  const signals = readContent(paths.public, binary);
   // rapidsnark writes null for a circuit without public signals.
   const files = output.safeParse({ proof, public_inputs: signals === null ? [] : signals });
   if (files.success) return files.data;
@@ -72,22 +72,33 @@ function fromStdout(schema: z.ZodType, stdout: string): unknown {
 
 /**
  * Parses a JSON file, or returns undefined if it doesn't exist. If `binary` is set, a non-text file is
- * returned as a 0x-prefixed hex string.
+ * returned as a 0x-prefixed hex string. The file is small and was just written, so we read it synchronously,
+ * which frees the slot sooner.
  */
-async function readContent(path: string, binary: boolean): Promise<unknown> {
-  const file = await open(path).catch((error: NodeJS.ErrnoException) => {
-    if (error.code === "ENOENT") return undefined;
-    throw noProof(`${path} cannot be read (${error.code})`);
-  });
+function readContent(path: string, binary: boolean): unknown {
+  const file = openIfExists(path);
   if (file === undefined) return undefined;
   try {
-    const stats = await file.stat();
+    const stats = fstatSync(file);
     if (!stats.isFile() || stats.size > RESULT_BYTES_MAX) {
       throw noProof(`${path} isn't a regular file, or is larger than ${RESULT_BYTES_MAX} bytes`);
     }
-    return contentOf(path, await file.readFile(), binary);
+    return contentOf(path, readFileSync(file), binary);
   } finally {
-    await file.close();
+    closeSync(file);
+  }
+}
+
+function openIfExists(path: string): number | undefined {
+  try {
+    // Avoid the cost of an exception for a program that prints its result.
+    if (statSync(path, { throwIfNoEntry: false }) === undefined) return undefined;
+    // Opening a pipe would otherwise block the pool.
+    return openSync(path, constants.O_RDONLY | constants.O_NONBLOCK);
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException;
+    if (code === "ENOENT") return undefined;
+    throw noProof(`${path} cannot be read (${code})`);
   }
 }
 
