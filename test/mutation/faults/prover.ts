@@ -88,8 +88,8 @@ export const prover: readonly Mutation[] = [
     id: "snarkjs-beside-the-key",
     fault: "a wrong witness makes the pool exceed MEMORY_GB",
     file: DISPATCH,
-    before: "keys.begin(undefined, signal)",
-    after: "keys.begin(zkeyOf(job), signal)",
+    before: "job.signals_file && zkeyOf(job)",
+    after: "zkeyOf(job)",
     killer: test(CHECKS, "a loaded key is evicted before snarkjs runs if there is no spare memory"),
   },
   {
