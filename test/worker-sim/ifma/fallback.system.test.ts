@@ -37,8 +37,11 @@ const job = { circuit: "mul", task_id: "task", input: CIRCUITS.mul.input, files:
 function open(changeKey = (key: LoadedKey) => key) {
   const events: string[] = [];
   const helpers = new Helpers(1);
+  const finished = Promise.withResolvers<{ type: "written" }>();
   const dispatcher = createDispatcher(
     async (order, key) => {
+      // This job only keeps its key in use, as the other proofs of a busy pool do.
+      if (order.signals_file) return finished.promise;
       const poolUsesIfma = usesIfma();
       const { link, end } = helpers.begin();
       const response = await handleJob({ ...order, cores: 1, built_in: key && { key, helpers: link } });
@@ -50,7 +53,12 @@ function open(changeKey = (key: LoadedKey) => key) {
     },
     { onIfmaFault: () => events.push("IFMA fault"), onFault: () => events.push("fault") },
   );
-  onTestFinished(() => dispatcher.close());
+  const other = dispatcher.run({ ...job, signals_file: { path: "unused", order: 7n } });
+  onTestFinished(async () => {
+    finished.resolve({ type: "written" });
+    await other;
+    await dispatcher.close();
+  });
   return async (order: ThreadJob) => {
     const outcome = await dispatcher.run(order).then(
       ({ type }) => type,
@@ -69,23 +77,32 @@ test("the WebAssembly delivers a valid proof, and replaces a faulty kernel", asy
   onTestFinished(() => constants.set(saved));
   constants.fill(1);
   expect(await run(job)).toEqual(["prove on IFMA", "prove", "IFMA fault", "proved"]);
-  expect(await run(job)).toEqual(["load", "prove", "proved"]);
+  expect(await run(job)).toEqual(["prove", "proved"]);
 });
 
-test("points that the kernel has miscalculated reach neither the second try nor later proofs", async () => {
-  let isFirst = true;
-  const run = open((loaded) => {
-    if (!isFirst) return loaded;
-    isFirst = false;
-    const key = withPrecomputations(loaded as Groth16Key);
-    key.bases.H.precomputation?.points.reverse();
-    return key;
-  });
-  expect(await run(job)).toEqual(["load", "prove on IFMA", "prove", "IFMA fault", "proved"]);
-  expect(await run(job)).toEqual(["load", "prove", "proved"]);
-});
+test.for([false, true])(
+  "miscalculated points reach no later proof (mismatched: %s)",
+  async (isMismatched) => {
+    let isFirst = true;
+    const run = open((loaded) => {
+      if (!isFirst) return loaded;
+      isFirst = false;
+      const key = withPrecomputations(loaded as Groth16Key);
+      key.bases.H.precomputation?.points.reverse();
+      return key;
+    });
+    expect(await run({ ...job, is_mismatched: isMismatched })).toEqual([
+      "load",
+      "prove on IFMA",
+      "prove",
+      "IFMA fault",
+      "proved",
+    ]);
+    expect(await run(job)).toEqual(["prove", "proved"]);
+  },
+);
 
-test("a wrong witness leaves the kernel on, and is proved again only in its first attempt", async () => {
+test("a wrong witness leaves the kernel on, and is blamed only after the WebAssembly has run", async () => {
   const run = open();
   const witness = join(directory, "wrong.wtns");
   await run({ ...job, witness_file: witness });
@@ -93,7 +110,7 @@ test("a wrong witness leaves the kernel on, and is proved again only in its firs
   writeFileSync(witness, file.fill(99, file.length - 32, file.length - 31));
   const wrong = { ...job, input: undefined, task_files: { witness } };
   expect(await run(wrong)).toEqual(["load", "prove on IFMA", "prove", "snarkjs", "no-proof"]);
-  expect(await run(wrong)).toEqual(["prove on IFMA", "no-proof"]);
+  expect(await run(wrong)).toEqual(["prove on IFMA", "prove", "no-proof"]);
   expect(await run({ ...job, task_id: "other" })).toEqual(["prove on IFMA", "proved"]);
 });
 

@@ -243,6 +243,11 @@ export class KeyCache {
     else this.#switches.evict(path);
   }
 
+  /** Drops the precomputed points of all keys, including those that are still being computed. */
+  dropPrecomputations(): void {
+    for (const [path, { key }] of this.#entries) this.#store(path, withPrecomputations(key));
+  }
+
   end(use: KeyUse): void {
     const { path = "", key } = use;
     this.#uses.delete(use);

@@ -169,6 +169,14 @@ export function createDispatcher(runOnThread: RunOnThread, options: DispatchOpti
     throw new Error(`a thread answered ${response.type}`);
   }
 
+  /** Wrong derived points needn't be dropped here, because `proveWith` finds them. */
+  function stopUsingIfma(): void {
+    if (!usesIfma()) return;
+    switchIfma(false);
+    keys.dropPrecomputations();
+    options.onIfmaFault?.();
+  }
+
   function rememberFailure(taskId: string): void {
     const [oldest = ""] = confirmed.add(taskId);
     if (confirmed.size > CONFIRMED_MAX) confirmed.delete(oldest);
@@ -201,6 +209,14 @@ export function createDispatcher(runOnThread: RunOnThread, options: DispatchOpti
       let first = triesBuiltIn(zkey) ? await proveBuiltIn({ ...job, ifma }, deadlineMs, signal) : undefined;
       if (first?.type === "proved") return first;
       if (first?.type === "unproved" && isDiagnosed(job, first)) return first;
+      if (first?.type === "unproved" && ifma) {
+        // Keys are always loaded with the WebAssembly, but IFMA may have computed their other points.
+        first = await proveBuiltIn(job, deadlineMs, signal, "as loaded");
+        if (first?.type === "proved") {
+          stopUsingIfma();
+          return first;
+        }
+      }
       if (first?.type === "unproved" && job.is_mismatched) {
         // Use a freshly loaded key for the second try, because a key that is corrupted in memory would also
         // fail the same way twice. We bypass the cache, which keeps its copy while other proofs are using it.
@@ -210,16 +226,6 @@ export function createDispatcher(runOnThread: RunOnThread, options: DispatchOpti
         if (second !== undefined) return compare(job, first, second);
       }
       if (triesBuiltIn(zkey) && confirmed.has(job.task_id)) throw unsatisfiedKeyError(job.circuit);
-      if (first?.type === "unproved" && ifma) {
-        // Keys are always loaded with the WebAssembly, but IFMA may have computed their other points.
-        first = await proveBuiltIn(job, deadlineMs, signal, "as loaded");
-        if (first?.type === "proved") {
-          keys.forget(zkey);
-          if (usesIfma()) options.onIfmaFault?.();
-          switchIfma(false);
-          return first;
-        }
-      }
       const isFallback = triesBuiltIn(zkey) || forSnarkjs.get(zkey) === "failed";
       await beforeSnarkjs?.();
       const made = await runWithoutKey({ ...job, is_fallback: isFallback }, signal).catch(

@@ -60,7 +60,7 @@ function mapCode(bytes: Uint8Array): bigint {
   if (Atomics.load(mappings, index) === 0n) {
     const length = BigInt(bytes.length);
     const address = libc.mmap(0n, length, READ_WRITE, PRIVATE_ANONYMOUS, -1, 0n);
-    if (address === -1n) throw new RangeError("could not allocate memory for the IFMA kernel");
+    if (address === -1n) throw new Error("the system has no memory for generated code");
     ffi.exportArrayBufferView(bytes, address, bytes.length);
     const isExecutable = libc.mprotect(address, length, READ_EXECUTE) === 0;
     if (!isExecutable || Atomics.compareExchange(mappings, index, 0n, address) !== 0n)
