@@ -76,3 +76,14 @@ test("a proof that hangs after such a wait still reaches its time limit", async 
   await free();
   expect((await shop.ended(taskId)).error).toMatch(/^timed-out/);
 });
+
+test("a pause lets a waiting proof without a time limit finish", async () => {
+  const { shop, own, free } = await withOccupiedThread();
+  const taskId = await shop.submit(own, { input: { p: 2, s: 3 } });
+  const get = () => shop.client.tasks.get(taskId);
+  await eventually("it waits", async () => JSON.stringify(await get()).includes("waiting for a thread"));
+  await shop.client.circuits.pause(own);
+  expect((await get()).status).toBe("in_progress");
+  await free();
+  expect(await shop.ended(taskId)).toMatchObject({ status: "completed", attempt: 1 });
+});

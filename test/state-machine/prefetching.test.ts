@@ -4,6 +4,7 @@
  */
 import { expect, test } from "vitest";
 import type { LeasePhase, TaskView } from "../../src/state-machine/index.ts";
+import { RULE } from "../../src/state-machine/rules.ts";
 import { LEAD_FACTOR } from "../../src/state-machine/scheduling/fair-share.ts";
 import { Machine, putCircuit } from "./machine.ts";
 
@@ -24,8 +25,7 @@ function report(machine: Machine, leaseId: string, phase: LeasePhase, note?: str
 }
 
 /** Returns a state machine whose worker is proving `a` and has prefetched `b`. */
-function prefetched(): Machine {
-  const machine = new Machine();
+function prefetched(machine = new Machine()): Machine {
   join(machine, "w");
   for (const taskId of ["a", "b"]) machine.submit({ task_id: taskId, max_runtime_ms: 33_000 });
   machine.grant("w", 2);
@@ -114,6 +114,16 @@ test("draining a worker reclaims its unstarted tasks, including those that it re
   expect(machine.task("a").status).toBe("in_progress");
   for (const taskId of ["b", "c"])
     expect(machine.task(taskId)).toMatchObject({ status: "pending", attempts_spent: 0, losses: 0 });
+});
+
+test.for([
+  [RULE.keepsWaitingProofs - 1, "pending"],
+  [RULE.keepsWaitingProofs, "in_progress"],
+] as const)("under rules %s, a started proof that waits during a drain is %s", ([rules, status]) => {
+  const machine = prefetched(Object.assign(new Machine(), { v: rules }));
+  machine.apply({ type: "drain-worker", worker_id: "w" });
+  report(machine, "a.1", "fetching");
+  expect(machine.task("a").status).toBe(status);
 });
 
 test("a lost lease can be resumed even if its last reported phase was fetching", () => {

@@ -67,6 +67,15 @@ test("a task doesn't start if its grant is resent while the circuit is paused", 
   expect({ proved, released }).toEqual({ proved: ["other"], released: ["paused"] });
 });
 
+test("a lease that was refused for lack of room doesn't start if its grant is resent", async () => {
+  const { runner, proved, released } = recordedRunner();
+  runner.take(["a", "b", "c", "surplus"].map((id) => leaseOf(id)));
+  await runner.finished();
+  runner.take([leaseOf("surplus")]);
+  await runner.finished();
+  expect({ proved, released }).toEqual({ proved: ["a", "b", "c"], released: ["surplus"] });
+});
+
 test("a prefetched task doesn't start if the cluster has taken it back", async () => {
   const { runner, proved } = recordedRunner(["taken"]);
   runner.take([leaseOf("running"), leaseOf("taken"), leaseOf("kept")]);

@@ -2,8 +2,9 @@
  * Stops the cluster's clock while a proof that has started must wait, for example because the pool's threads are
  * calculating witnesses for commands.
  *
- * Heartbeats list such a lease as fetching. Unlike a waiting task, it isn't moved to another worker, which would
- * waste the work done so far. Once it is listed as proving again, its time limit starts over.
+ * Heartbeats list such a lease as fetching if it has a time limit. Unlike a waiting task, it isn't moved to
+ * another worker, which would waste the work done so far. Once it is listed as proving again, its time
+ * limit starts over.
  */
 import type { OffTheClock } from "../../contract/prover.ts";
 import type { Job, Jobs } from "./jobs.ts";
@@ -13,10 +14,14 @@ const NEGLIGIBLE_MS = 20;
 
 /** @param report Sends a heartbeat now. */
 export function offTheClockOf(job: Job, jobs: Jobs, report: () => void): OffTheClock {
+  let hasReason = false;
   function setReason(reason: string | undefined): void {
-    job.is_off_the_clock = reason !== undefined;
+    hasReason = reason !== undefined;
     jobs.note(job, reason);
-    if (job.lease.max_runtime_ms !== undefined) report();
+    if (job.lease.max_runtime_ms === undefined) return;
+    job.is_off_the_clock = hasReason;
+    if (!hasReason) job.proving_since = performance.now();
+    report();
   }
 
   return async (reason, wait) => {
@@ -25,7 +30,7 @@ export function offTheClockOf(job: Job, jobs: Jobs, report: () => void): OffTheC
       return await wait;
     } finally {
       clearTimeout(timer);
-      if (job.is_off_the_clock) setReason(undefined);
+      if (hasReason) setReason(undefined);
     }
   };
 }
