@@ -1,7 +1,6 @@
 // Checks one field multiplication when the pool starts. The built-in prover requires relaxed SIMD support in
 // Node, and a CPU with a fused multiply-add, which rounds only once.
 
-import { setFlagsFromString } from "node:v8";
 import { CURVES } from "./curve-parameters.ts";
 import { Field } from "./field.ts";
 import { instantiate } from "./generator.ts";
@@ -19,9 +18,6 @@ export function selfTest(): string | undefined {
       [square, field.constant(R), -1],
     ]),
   );
-  // Disable Liftoff, V8's baseline compiler, for this test. Only the optimizing compiler emits AVX2, and a
-  // single call wouldn't trigger it.
-  setFlagsFromString("--no-liftoff");
   try {
     const { doubles, routine } = instantiate(field.compile());
     const valueIn = (lane: number) => Fr.inv(BigInt(lane + 3));
@@ -32,7 +28,5 @@ export function selfTest(): string | undefined {
     return isRight ? undefined : "this processor has no fused multiply-add";
   } catch (error) {
     return `this Node cannot run WebAssembly with relaxed SIMD: ${error}`;
-  } finally {
-    setFlagsFromString("--liftoff");
   }
 }
