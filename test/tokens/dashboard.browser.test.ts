@@ -28,7 +28,8 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a cluster with
   let seen: Visit;
 
   beforeAll(async () => {
-    stage = await openStage({ variables: { TROIKA_TOKENS } });
+    // The dashboard opens no event stream while the cluster is idle.
+    stage = await openStage({ variables: { TROIKA_TOKENS, SLEEP_AFTER_MS: "0" } });
     await stage.cluster.post(
       "/api/v1/workers",
       { worker_id: "prover-1", boot_id: "boot-1", max_concurrent_tasks: 1, circuits: [] },

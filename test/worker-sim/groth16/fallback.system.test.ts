@@ -14,6 +14,8 @@ const FAULTY = ["--import", pathOf("faulty-arithmetic.js")];
 const preimage = circuits.get("preimage") ?? expect.unreachable();
 const REPLACED = "using snarkjs instead of the built-in prover";
 const FAILED = "the built-in prover failed";
+/** The faults are in the WebAssembly, whose routines the IFMA kernel would replace. */
+const ON_WASM = { GROTH16_PROVER: "built-in-no-ifma" };
 
 type Case = [
   name: string,
@@ -30,11 +32,11 @@ test.each<Case>([
   [
     "with a fault in the points, which must not pass for a damaged key",
     FAULTY,
-    { FAULTY_ROUTINE: "chord" },
+    { FAULTY_ROUTINE: "chord", ...ON_WASM },
     FAILED,
     1,
   ],
-  ["with a fault in the FFT", FAULTY, { FAULTY_ROUTINE: "butterflies" }, FAILED, 1],
+  ["with a fault in the FFT", FAULTY, { FAULTY_ROUTINE: "butterflies", ...ON_WASM }, FAILED, 1],
   [
     "with the faulty prover turned off",
     FAULTY,
