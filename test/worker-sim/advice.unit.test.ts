@@ -67,7 +67,7 @@ test("a task doesn't start if its grant is resent while the circuit is paused", 
   expect({ proved, released }).toEqual({ proved: ["other"], released: ["paused"] });
 });
 
-test("a lease that was refused for lack of room doesn't start if its grant is resent", async () => {
+test("a lease that was refused for lack of capacity doesn't start if its grant is resent", async () => {
   const { runner, proved, released } = recordedRunner();
   runner.take(["a", "b", "c", "surplus"].map((id) => leaseOf(id)));
   await runner.finished();
