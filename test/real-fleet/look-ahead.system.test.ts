@@ -29,6 +29,13 @@ const CALCULATORS = [
 ] as const;
 
 let cluster: Cluster;
+const TROIKA_IDENTITY_FILE = join(mkdtempSync(join(tmpdir(), "troika-key-")), "pool.key");
+let recipient: string;
+// Concurrent tests can't run the CLI in this process, because they would capture each other's output.
+beforeAll(async () => {
+  recipient = (await troika("key", TROIKA_IDENTITY_FILE)).output.trim();
+  return () => rmSync(dirname(TROIKA_IDENTITY_FILE), { recursive: true });
+});
 beforeAll(async () => {
   cluster = await startCluster({ variables: { REPLICAS: "1", LEASE_MS: "12000" } });
   await ready(cluster);
@@ -132,9 +139,6 @@ describe.concurrent.each(CALCULATORS)("while a witness from %s is waiting for it
 
   test("a sealed task's witness is private, and is deleted after its proof", async (context) => {
     const shop = await open(context);
-    const TROIKA_IDENTITY_FILE = join(mkdtempSync(join(tmpdir(), "troika-key-")), "pool.key");
-    context.onTestFinished(() => rmSync(dirname(TROIKA_IDENTITY_FILE), { recursive: true }));
-    const recipient = (await troika("key", TROIKA_IDENTITY_FILE)).output.trim();
     const pool = await shop.pool(entry, ["witness"], { env: { TROIKA_IDENTITY_FILE } });
     const sealed = await seal(
       shop.name,
