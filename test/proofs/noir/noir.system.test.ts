@@ -292,6 +292,33 @@ describe.skipIf(NOIR_CRS === "")("Noir with the real bb", () => {
     await expect(adding).rejects.toThrow("has a function with #[fold]");
   });
 
+  test("a program that checks a P-256 signature needs a bb whose circuit for that is sound", async () => {
+    const add = async (curve: string) => {
+      const parameters = "x: [u8; 32], y: [u8; 32], signature: [u8; 64], hash: [u8; 32]";
+      const check = `std::ecdsa_${curve}::verify_signature(x, y, signature, hash)`;
+      await compile(curve, `fn main(${parameters}) { assert(${check}); }`);
+      return troika("circuits", "add", curve, "--noir", `${curve}.json`, "--crs", "short-crs", "--dry-run");
+    };
+    const real = await bbPath();
+    const claim = async (version: string) => {
+      const script = `#!/bin/sh\n[ "$1" = --version ] && echo "${version}" || exec "${real}" "$@"\n`;
+      await writeFile(at("claiming-bb"), script, { mode: 0o755 });
+      vi.stubEnv("BB_BINARY_PATH", at("claiming-bb"));
+    };
+    onTestFinished(() => void vi.unstubAllEnvs());
+    // The size of the CRS is checked next, so that error shows that a program got past the refusal.
+    await mkdir(at("short-crs"));
+    await writeFile(at("short-crs", CRS_FILE), (await readFile(at("crs", CRS_FILE))).subarray(0, 128));
+    const [refused, accepted] = [/checks a P-256 signature.*bb 5\.2\.1/s, /CRS has 2 points/];
+
+    await expect(add("secp256r1")).rejects.toThrow(refused);
+    await expect(add("secp256k1")).rejects.toThrow(accepted);
+    await claim("unknown");
+    await expect(add("secp256r1")).rejects.toThrow(refused);
+    await claim("5.2.1");
+    await expect(add("secp256r1")).rejects.toThrow(accepted);
+  });
+
   test("the guide's provers file entry for other bb versions can generate and verify a proof", async () => {
     const [bb, crs] = [await bbPath(), ["-c", at("crs")]];
     const entry = JSON.parse(blockOf("json")).circuits["ledger-bb"];

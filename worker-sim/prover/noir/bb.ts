@@ -52,6 +52,7 @@ export interface BbProof {
  * `AbortError`.
  */
 export interface Bb {
+  version(): Promise<string>;
   /** Returns how many CRS points a proof needs. Rejects if the circuit's CRS has too few. */
   countPoints(): Promise<number>;
   writeKey(): Promise<Uint8Array>;
@@ -102,6 +103,7 @@ export async function openBb({ target, program, crs, directory, cores, signal }:
     });
 
   return {
+    version: () => execute(native, ["--version"], signal),
     async countPoints() {
       const [, gates] = /"circuit_size":\s*(\d+)/.exec(await run("gates", "-b", at("program.json"))) ?? [];
       if (gates === undefined) throw new ProverError("key-mismatch", "bb did not report the program's size");
