@@ -4,7 +4,7 @@ prove() { troika submit mul "{\"p\":$1,\"s\":11}" --timeout 600; }
 is_the_server() { echo "127.0.0.9 queue.example.com" >>/etc/hosts; }
 # Runs a command on a Node whose path changes with each version, so that the installer must copy it.
 on_versioned_node() {
-  local folder=/opt/node-v26.5.0-linux-x64/bin
+  local folder=/opt/node-v26.15.1-linux-x64/bin
   mkdir -p $folder && cp /trial/node $folder
   $folder/node "/usr/local/bin/$1" "${@:2}"
 }
