@@ -10,7 +10,7 @@ import { BroadcastChannel } from "node:worker_threads";
 
 /**
  * A thread forces a garbage collection after its proofs have processed this many scalars. That corresponds to
- * about 20 MB of garbage, and keeps the collection overhead at about 1% of proving time.
+ * about 20 MB of garbage. A collection takes tens of milliseconds, because it visits the whole heap.
  */
 export const SCALARS_MAX = 100_000;
 /** A thread collects less garbage than that after this delay, because it contains witnesses. */

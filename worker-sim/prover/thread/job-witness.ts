@@ -13,7 +13,6 @@ import {
   toElement,
   withQuotedIntegers,
 } from "../../../src/proofs/inputs/signal-input.ts";
-import { witnessInput } from "../../contract/proof-job.ts";
 import { invalidInput } from "../../failures/prover-error.ts";
 import { ADDRESS_LIMIT } from "../../machine/address-space.ts";
 import { collectAfter } from "../../machine/garbage-collection.ts";
@@ -120,8 +119,15 @@ export async function writeSignals(
   await writeFile(path, JSON.stringify(Object.fromEntries(entries)), { mode: 0o600 });
 }
 
+/**
+ * Imports the built-in circuits on demand. With zod, they make the thread's heap a third larger, which every
+ * garbage collection after a proof would pay for.
+ */
+const builtInInput = async (job: ThreadJob) =>
+  (await import("../../contract/proof-job.ts")).witnessInput(job);
+
 async function signalsOf(job: ThreadJob, parse?: typeof parseExactJson): Promise<SignalValues> {
-  const inline = readSignals(job.files === undefined ? witnessInput(job) : job.input, "input");
+  const inline = readSignals(job.files === undefined ? await builtInInput(job) : job.input, "input");
   const path = job.task_files?.input;
   if (path === undefined) return inline;
   return mergeSignals(inline, await readInputFile(path, parse));
