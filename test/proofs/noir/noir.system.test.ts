@@ -273,7 +273,12 @@ describe.skipIf(NOIR_CRS === "")("Noir with the real bb", () => {
       /has 600 points.*needs 4096/,
     );
     await expect(add(points.subarray(64), "ledger.json")).rejects.toThrow(/points of Aztec's CRS/);
-    const bytecode = "H4sIAAAAAAAAA2NkAAEAQ9TnnAYAAAA=";
+    await writeFile(
+      at("damaged.json"),
+      JSON.stringify({ ...ledger, bytecode: ledger.bytecode.slice(0, -12) }),
+    );
+    await expect(add(points, "damaged.json")).rejects.toThrow("damaged.json has damaged bytecode");
+    const bytecode = gzipSync(Uint8Array.of(1, 0, 0, 0, 0, 0)).toString("base64");
     await writeFile(
       at("old.json"),
       JSON.stringify({ ...ledger, noir_version: "1.0.0-beta.3+abc", bytecode }),
