@@ -17,11 +17,6 @@
 //     node bench/circuits.ts lone KIND N CURVE   # the elapsed time of one proof on all cores
 //     node bench/circuits.ts peers ZKEY WASM INPUT.json
 //
-// To measure one CURVE (bn128 or bls12381) with 2^16 constraints or 2^14 gates:
-//
-//     node bench/circuits.ts curve CURVE [groth16|plonk]  # whole tasks vs. the commit in AGAINST
-//     node bench/circuits.ts arithmetic CURVE             # Groth16 vs. gnark-crypto; needs `go`
-//
 // To measure the built-in prover alone:
 //
 //     node bench/circuits.ts memory 2
@@ -44,9 +39,9 @@
 //     node bench/circuits.ts systems 13      # PLONK and FFLONK vs. Groth16, with N Poseidon hashes
 //     node bench/circuits.ts plonk 26        # PLONK vs. snarkjs in real pools
 //
-// These use BN254 unless a CURVE follows their number, as in `frequent 2 bls12381`: `sha256`, `poseidon`,
-// `memory`, `task`, `frequent`, `frequent-poseidon` and `plonk`. Two blocks or 126 hashes have
-// about 2^16 constraints, and eight blocks or 506 hashes about 2^18.
+// These use BN254 unless a CURVE (bn128 or bls12381) follows their number, as in `frequent 2 bls12381`:
+// `sha256`, `poseidon`, `memory`, `task`, `frequent`, `frequent-poseidon` and `plonk`. Two blocks or 126 hashes
+// have about 2^16 constraints, and eight blocks or 506 hashes about 2^18.
 //
 // With PLONK, 26 hashes need 2^14 gates, and 105 need 2^16. Set AGAINST to include another commit in `peers`,
 // `frequent` and `frequent-poseidon`.
@@ -67,9 +62,7 @@ import { CURVE_NAMES } from "../worker-sim/prover/common/curve-parameters.ts";
 import type { CurveName } from "../worker-sim/prover/files/binary-files.ts";
 import type { ThreadJob } from "../worker-sim/prover/thread-job.ts";
 import { createProver } from "../worker-sim/prover/thread-prover.ts";
-import { compareArithmetic } from "./provers/arithmetic.ts";
 import { compareOnJob, compareOnMerkle, measureMemory } from "./provers/compare.ts";
-import { compareOnCurve } from "./provers/curves.ts";
 import { fittedJob } from "./provers/fitted-job.ts";
 import { compareFrequentKey } from "./provers/frequent-key.ts";
 import { measureMainThread } from "./provers/main-thread.ts";
@@ -296,10 +289,7 @@ else if (what === "task" || what === "frequent") {
   await compareWitnesses(wasm, input, calculator);
 } else if (what === "peers") await compareWithPeers(chosenJob());
 else if (what === "lone") await compareLoneProofs(chosenJob(), availableParallelism());
-else if (what === "curve" || what === "arithmetic") {
-  const curve = curveNamed(operands[0]);
-  await (what === "curve" ? compareOnCurve(curve, operands[1]) : compareArithmetic(curve));
-} else if (what === "systems") await compareSystems(hashes);
+else if (what === "systems") await compareSystems(hashes);
 else if (what === "memory") await measureMemory(blocks, chosenCurve());
 else if (what === "plonk") await comparePlonkTasks(hashes, chosenCurve());
 else if (what === "replay")

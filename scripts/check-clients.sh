@@ -17,7 +17,7 @@ export MYPYPATH=clients/python MYPY_CACHE_DIR=$work/mypy
 "$work/python/bin/mypy" examples/python
 
 # Running `go vet` on examples/gnark requires its dependencies, so the example's own test does that.
-gofmt -l bench/peers/gnark-crypto clients/go examples/gnark "$drivers" "$provers" | (! grep .)
+gofmt -l clients/go examples/gnark "$drivers" "$provers" | (! grep .)
 mkdir -p "$work/go/troika"
 cp clients/go/troika.go "$drivers/seam.go" "$work/go/troika" && cp "$drivers/driver.go" "$work/go"
 (cd "$work/go" && go mod init program 2>/dev/null && go vet -trimpath ./...)
