@@ -151,6 +151,17 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a cluster in t
     expect(await position()).toBe(300);
   });
 
+  test("focusing a control in the header or the selection's toolbar doesn't scroll the page", async () => {
+    await page.setViewportSize({ width: 1280, height: 500 });
+    await page.goto("/dashboard#/tasks");
+    await rows().first().getByRole("checkbox").check();
+    for (const control of ["header a", ".selection button"]) {
+      await page.evaluate("scrollTo(0, 100)");
+      await page.locator(control).last().focus();
+      expect.soft(await page.evaluate("scrollY"), control).toBe(100);
+    }
+  });
+
   test.for(["", "tasks", "tasks?status=failed", "circuits", "provers", `provers/${BROKEN}`])(
     "#/%s fits long names and reasons at every width",
     async (view) => {
