@@ -4,6 +4,7 @@
  */
 import { afterEach, describe, expect, test, vi } from "vitest";
 import type { ProposeResponse } from "../../src/replica/consensus/proposal-queue.ts";
+import { FORWARD_MS } from "../../src/router/cluster-client/cluster-client.ts";
 import { putOperation } from "../state-machine/machine.ts";
 import { EVENT, Group, NAMES, rowsOf, submission } from "./harness.ts";
 import type { Call } from "./platform.ts";
@@ -132,6 +133,21 @@ describe("large events", () => {
     await new Promise((resolve) => setImmediate(resolve));
     expect(answered).toBe(2);
     expect(await group.time.outcome(Promise.all(reads))).toMatchObject(reads.map(() => ({ type: "answer" })));
+  });
+
+  test.for([
+    { what: "is refused before its router gives up", wait_ms: 0, last: { code: "overloaded" } },
+    { what: "may use the time of its long poll", wait_ms: 20_000, last: { type: "answer" } },
+  ])("a read that waits behind too many others $what", async ({ wait_ms, last }) => {
+    group = await Group.founded();
+    await group.apply(putOperation("large", { payload: JSON.stringify("x".repeat(600_000)) }));
+    const read = { query: { type: "operation", operation_id: "large" }, consistency: "stale", wait_ms };
+    const reads = Array.from({ length: 10 }, () => group.call(group.leader, "/read", read));
+    await reads[0];
+    vi.setSystemTime(Date.now() + FORWARD_MS - 1_000);
+    const responses = await group.time.outcome(Promise.all(reads));
+    expect(responses[0]).toMatchObject({ type: "answer" });
+    expect(responses.at(-1)).toMatchObject(last);
   });
 
   test("are split across several checkpoints even if they are committed together", async () => {
