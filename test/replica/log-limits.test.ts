@@ -136,15 +136,17 @@ describe("large events", () => {
   });
 
   test.for([
-    { what: "is refused before its router gives up", wait_ms: 0, last: { code: "overloaded" } },
-    { what: "may use the time of its long poll", wait_ms: 20_000, last: { type: "answer" } },
-  ])("a read that waits behind too many others $what", async ({ wait_ms, last }) => {
+    { wait_ms: 0, late_ms: 2_500, last: { type: "answer" } },
+    { wait_ms: 0, late_ms: FORWARD_MS - 1_000, last: { code: "overloaded" } },
+    { wait_ms: 20_000, late_ms: 2_500, last: { type: "answer" } },
+    { wait_ms: 20_000, late_ms: FORWARD_MS - 1_000, last: { code: "overloaded" } },
+  ])("aren't read for a router that is about to give up: %o", async ({ wait_ms, late_ms, last }) => {
     group = await Group.founded();
     await group.apply(putOperation("large", { payload: JSON.stringify("x".repeat(600_000)) }));
     const read = { query: { type: "operation", operation_id: "large" }, consistency: "stale", wait_ms };
     const reads = Array.from({ length: 10 }, () => group.call(group.leader, "/read", read));
     await reads[0];
-    vi.setSystemTime(Date.now() + FORWARD_MS - 1_000);
+    group.time.skip(wait_ms + late_ms);
     const responses = await group.time.outcome(Promise.all(reads));
     expect(responses[0]).toMatchObject({ type: "answer" });
     expect(responses.at(-1)).toMatchObject(last);
