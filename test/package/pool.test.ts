@@ -63,8 +63,10 @@ test("troika-pool proves tasks for a built-in circuit, a circom circuit and a co
     zkey: `${CIRCUIT}.groth16.zkey`,
     sym: `${CIRCUIT}.sym`,
   });
+  // The user may not be allowed to read the repository.
+  machine.write("required-modules.cjs", readFileSync(REQUIRED_MODULES, "utf8"));
   const pool = machine.start(
-    `NODE_OPTIONS='-r "${REQUIRED_MODULES}"' ${POOL} --url ${cluster.url} --provers-file provers.json --concurrency 1`,
+    `NODE_OPTIONS='-r ./required-modules.cjs' ${POOL} --url ${cluster.url} --provers-file provers.json --concurrency 1`,
   );
   await pool.prints(/ registered /);
   const prove = async (circuit: string, input: Record<string, unknown>) => {
