@@ -40,6 +40,8 @@ beforeAll(async () => {
   // Start the cluster last, because the synchronous build would keep this process from reading the cluster's
   // logs.
   cluster = await startCluster({ pool: true, variables: { REPLICAS: "1" } });
+  const { wasm, zkey, sym } = circuitFiles("mul", { protocol: "groth16", curve: "bls12381" });
+  await cluster.addCircuit("factors", { wasm, zkey, sym });
 });
 afterAll(async () => {
   await cluster?.close();
@@ -140,7 +142,12 @@ test("the manual's examples for troika-client compile with the settings of `tsc 
 
 test.for(applications("ts"))("the application $name compiles and works", async ({ name, path, output }) => {
   const directory = user.folder(`my application/${name}`);
-  directory.write("main.ts", readFileSync(path));
+  const source = readFileSync(path, "utf8");
+  directory.write("main.ts", source);
+  if (source.includes("troika-client/sealed")) {
+    directory.write("package.json", '{"type":"module"}');
+    await directory.run(`npm install ../troika-client-${manifest.version}.tgz age-encryption`);
+  }
   const compilerOptions = {
     ...{ strict: true, module: "nodenext", target: "es2022" },
     ...{ types: ["node"], typeRoots: [join(ROOT, "node_modules/@types")] },
