@@ -23,7 +23,7 @@ const REPLACES_A_MODULE = /\bvi\.(mock|doMock)\(|\binstallPoseidon\b/;
 const NATIVE =
   /^test\/(simulated-fleet|failover)\/|^test\/tokens\/(configured-tokens|routers|simulation)\.cluster/;
 /** Like `NATIVE`: these run so much of the prover's code that Vite would cost more than a new process. */
-const NATIVE_PROVER = /^test\/worker-sim\/groth16\/(agreement|derivation)\.unit\./;
+const NATIVE_PROVER = /^test\/prover\/groth16\/(agreement|derivation)\.unit\./;
 
 /**
  * Assigns a test file to a Vitest project. Starting a process per file costs almost a second, so files in

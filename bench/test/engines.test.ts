@@ -3,7 +3,7 @@
 
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { directory } from "../../test/worker-sim/groth16/changed-keys.ts";
+import { directory } from "../../test/prover/groth16/changed-keys.ts";
 import { startThreads } from "../../worker-sim/prover/dispatch/threads.ts";
 import { fittedKey } from "../provers/fitted-key.ts";
 

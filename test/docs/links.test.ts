@@ -52,7 +52,7 @@ function brokenLinks(page: string, markdown: string): readonly string[] {
 }
 
 function missingPaths(markdown: string): readonly string[] {
-  const paths = markdown.matchAll(/`((?:src|cli|worker-sim|test|bench|docs)\/[\w./-]+)`/g);
+  const paths = markdown.matchAll(/`((?:src|cli|prover|worker-sim|test|bench|docs)\/[\w./-]+)`/g);
   return Array.from(paths, ([, path = ""]) => path).filter((path) => !existsSync(new URL(path, ROOT)));
 }
 
@@ -109,7 +109,7 @@ function brokenReferences(text: string): readonly string[] {
   return brokenLinks("README.md", links.join(" "));
 }
 
-test.each(["src", "cli", "worker-sim", "process", "testing", "drop-in", "deploy", "scripts"])(
+test.each(["src", "cli", "prover", "worker-sim", "process", "testing", "drop-in", "deploy", "scripts"])(
   "messages and comments in %s refer only to pages and headings that exist",
   (directory) => {
     const files = readdirSync(new URL(directory, ROOT), { recursive: true, encoding: "utf8" }).filter(

@@ -38,7 +38,7 @@ test("the default CI run catches every fault in access control and PLONK", () =>
     (fault) =>
       fault.killer.type === "test" &&
       slow.includes(fault.killer.file) &&
-      (access.includes(fault) || /^test\/(tokens|worker-sim\/plonk)\//.test(fault.killer.file)),
+      (access.includes(fault) || /^test\/(tokens|prover\/plonk)\//.test(fault.killer.file)),
   );
   expect(uncaught.map(({ id }) => id)).toEqual([]);
 });

@@ -9,9 +9,9 @@ import { addCircuit } from "../../testing/add-circuit.ts";
 import type { ThreadRequest } from "../../worker-sim/prover/thread-job.ts";
 import { circuitFiles } from "../circuits/index.ts";
 import { type Cluster, eventually, ready, startCluster } from "../cluster/harness.ts";
+import { compileCircom } from "../prover/recompiler/differential.ts";
+import { FAULTS, TWIN } from "../prover/recompiler/twin.ts";
 import { interceptThreadJobs } from "../worker-sim/faulty-machine.ts";
-import { compileCircom } from "../worker-sim/recompiler/differential.ts";
-import { FAULTS, TWIN } from "../worker-sim/recompiler/twin.ts";
 import { openPoolHarness } from "./pool-harness.ts";
 
 const LIMIT_MS = 4_000;

@@ -48,7 +48,7 @@ export async function surfaceOf(root: string): Promise<Surface> {
     Object.entries(table).map(([name, rules]) => [`${kind} ${name}`, rules]),
   );
 
-  const product = globSync("{src,cli,worker-sim,process}/**/*.ts", { cwd: root }).map((file) =>
+  const product = globSync("{src,cli,prover,worker-sim,process}/**/*.ts", { cwd: root }).map((file) =>
     readFileSync(join(root, file), "utf8"),
   );
   const names: Record<string, readonly string[]> = {

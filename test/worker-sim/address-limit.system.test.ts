@@ -10,8 +10,8 @@ import { expect, onTestFinished, test } from "vitest";
 import { circuits, runToCompletion } from "../../src/proofs/built-in/index.ts";
 import { startCluster } from "../../testing/index.ts";
 import { circuitFiles } from "../circuits/index.ts";
+import { directory } from "../prover/groth16/changed-keys.ts";
 import { startCoordinator } from "./coordinator.ts";
-import { directory } from "./groth16/changed-keys.ts";
 
 const TROIKA = fileURLToPath(new URL("../../cli/troika.js", import.meta.url));
 const preimage = circuits.get("preimage") ?? expect.unreachable();

@@ -161,9 +161,12 @@ test("a time limit starts only once the thread has started, and so does that of 
 // The next three tests guard against crashes caused by rare races. The crashes are hard to reproduce, so the
 // tests check for their preconditions instead. For the first one, see nodejs/node#53238.
 test("thread modules don't use top-level await, which can crash the pool when a thread is terminated", async () => {
-  const directory = fileURLToPath(new URL("../../worker-sim/prover", import.meta.url));
+  const directory = fileURLToPath(new URL("../..", import.meta.url));
   const { errors } = await build({
-    entryPoints: [join(directory, "thread/main.ts"), join(directory, "built-in/helper.ts")],
+    entryPoints: [
+      join(directory, "worker-sim/prover/thread/main.ts"),
+      join(directory, "prover/runtime/helper.ts"),
+    ],
     bundle: true,
     platform: "node",
     format: "esm",
@@ -185,7 +188,7 @@ test("threads require no ES module with a default export, which aborts the pool 
     new worker_threads.Worker(\`(async () => {
       await (await import("\${prover}thread/snarkjs.ts")).loadSnarkjs();
       await import("\${prover}thread/noir-witness.ts");
-      await import("\${prover}recompiler/recompile.ts");
+      await import("\${prover}../../prover/recompiler/recompile.ts");
       console.log("imported");
     })()\`, { eval: true });
   })()`;

@@ -1,28 +1,28 @@
 /** Faults in the built-in prover. */
 import { type Mutation, test } from "../mutation.ts";
 
-const GROTH16 = "worker-sim/prover/groth16";
-const COMMON = "worker-sim/prover/common";
-const BUILT_IN = "worker-sim/prover/built-in";
-const PLONK = "worker-sim/prover/plonk";
+const GROTH16 = "prover/groth16";
+const COMMON = "prover/common";
+const BUILT_IN = "prover/runtime";
+const PLONK = "prover/plonk";
 const THREADS = "worker-sim/prover/dispatch/threads.ts";
 const DISPATCH = "worker-sim/prover/dispatch/dispatch.ts";
-const AGREEMENT = "test/worker-sim/groth16/agreement.unit.test.ts";
-const HELPERS = "test/worker-sim/groth16/helpers.unit.test.ts";
-const GARBAGE = "test/worker-sim/groth16/helper-garbage.test.ts";
-const CHECKS = "test/worker-sim/groth16/checks.test.ts";
-const KEPT_KEYS = "test/worker-sim/groth16/key-cache.unit.test.ts";
-const DERIVATION = "test/worker-sim/groth16/derivation.unit.test.ts";
-const SWITCHES = "test/worker-sim/groth16/switches.test.ts";
-const PLONK_AGREEMENT = "test/worker-sim/plonk/agreement.test.ts";
-const PLONK_GUARDS = "test/worker-sim/plonk/guards.test.ts";
+const AGREEMENT = "test/prover/groth16/agreement.unit.test.ts";
+const HELPERS = "test/prover/groth16/helpers.unit.test.ts";
+const GARBAGE = "test/prover/groth16/helper-garbage.test.ts";
+const CHECKS = "test/prover/groth16/checks.test.ts";
+const KEPT_KEYS = "test/prover/groth16/key-cache.unit.test.ts";
+const DERIVATION = "test/prover/groth16/derivation.unit.test.ts";
+const SWITCHES = "test/prover/groth16/switches.test.ts";
+const PLONK_AGREEMENT = "test/prover/plonk/agreement.test.ts";
+const PLONK_GUARDS = "test/prover/plonk/guards.test.ts";
 const FRESH_FACTORS = test(
   PLONK_AGREEMENT,
   "each of the eleven random blinding factors affects the commitments that it should",
 );
 const DAMAGED_KEY = test(PLONK_GUARDS, "a key with %s is reported as corrupt");
 const BLINDING = test(
-  "test/worker-sim/groth16/blinding.unit.test.ts",
+  "test/prover/groth16/blinding.unit.test.ts",
   "a blinded proof on %s can't be used to confirm a guess of the unblinded one",
 );
 
@@ -34,7 +34,7 @@ export const prover: readonly Mutation[] = [
     before: "Math.min(exact, weightBelow(1_000n - REDUCTION))",
     after: "exact",
     killer: test(
-      "test/worker-sim/groth16/field.unit.test.ts",
+      "test/prover/groth16/field.unit.test.ts",
       "a field rejects too few limbs, and weights beyond its bounds",
     ),
   },
@@ -189,7 +189,7 @@ export const prover: readonly Mutation[] = [
     before: "confirmed.has(job.task_id)",
     after: "confirmed.size > 0",
     killer: test(
-      "test/worker-sim/groth16/invalid-proofs.test.ts",
+      "test/prover/groth16/invalid-proofs.test.ts",
       "a failed proof is double-checked with snarkjs only once per task, unless that check is interrupted",
     ),
   },
@@ -200,7 +200,7 @@ export const prover: readonly Mutation[] = [
     before: 'error instanceof ProverError && error.code === "no-proof"',
     after: "true",
     killer: test(
-      "test/worker-sim/groth16/invalid-proofs.test.ts",
+      "test/prover/groth16/invalid-proofs.test.ts",
       "a failed proof is double-checked with snarkjs only once per task, unless that check is interrupted",
     ),
   },
