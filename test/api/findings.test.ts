@@ -2,7 +2,6 @@ import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { FINDING_CODES, notice, urgent } from "../../src/api/findings/finding.ts";
 import { findingsOf, WORKER_WAIT_MS_MAX } from "../../src/api/findings/list.ts";
-import { NOT_FINALIZED, ONLY_ONE_VOTER } from "../../src/api/notices.ts";
 import type { CircuitOverview, Overview } from "../../src/api/overview.ts";
 import { absent, overviewOf, replica } from "../dashboard/overviews.ts";
 
@@ -28,15 +27,8 @@ test.each<[title: string, isUrgent: boolean, Partial<Overview>]>([
   ["1 vote task matches no worker", true, waiting(WORKER_WAIT_MS_MAX, { slots: 1, unmatched: 1 })],
   ["1 vote task is waiting for a repair", true, waiting(0, { slots: 1, repair: { worker_id: "w" } })],
   ["vote is paused", false, waiting(WORKER_WAIT_MS_MAX, { paused: true })],
-  [
-    "The file store is unavailable",
-    true,
-    { file_store_error: "403", refusals: ["their files cannot be stored or read: 403"] },
-  ],
+  ["The file store is unavailable", true, { file_store_error: "403" }],
   ["New tasks are being rejected", true, { refusals: ["the backlog is full"] }],
-  ["the backup is overdue", true, { warnings: ["the backup is overdue"] }],
-  [NOT_FINALIZED, false, { warnings: [NOT_FINALIZED] }],
-  [ONLY_ONE_VOTER, false, { warnings: [ONLY_ONE_VOTER] }],
   ["w failed all recent tasks", true, { failing_workers: [{ worker_id: "w", failures: 10 }] }],
   ["1 pool was lost", false, { fleet: { pools: 1, lost_pools: 1, slots: 1, busy: 0 } }],
 ])("%s (urgent: %s)", (title, isUrgent, more) => {
@@ -61,19 +53,12 @@ test.each([
   expect(found({ replicas })).toEqual(titles.map((title) => [title, true]));
 });
 
-test("an absent replica is reported once", () => {
-  const replicas = [replica(1, { role: "leader" }), replica(2), absent(3, "replica-unreachable")];
-  expect(found({ replicas, warnings: ["silent"], unresponsive: { "coordinator-3": "silent" } })).toEqual([
-    ["coordinator-3 is not responding", true],
-  ]);
-});
-
-test("a warning's urgency and its repeats don't depend on its wording", () => {
+test("an absent replica is reported once, and urgent findings come first", () => {
   const replicas = [replica(1, { role: "leader" }), replica(2), absent(3, "replica-unreachable")];
   const warnings = [
     notice("not-finalized", "cluster", "reworded"),
     urgent("replica-silent", "coordinator-3", "reworded"),
-    urgent("replica-silent", "coordinator-2", ONLY_ONE_VOTER),
+    urgent("replica-silent", "coordinator-2", "reworded"),
   ];
   expect(findingsOf(overviewOf({ replicas }), warnings)).toMatchObject([
     { code: "replica-down", subject: "coordinator-3", urgent: true },

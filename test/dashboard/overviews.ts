@@ -1,5 +1,6 @@
 /** Builds `GET /api/v1/overview` responses for the dashboard tests. */
-import { withFindings } from "../../src/api/findings/previous-release.ts";
+import type { Finding } from "../../src/api/findings/finding.ts";
+import { findingsOf } from "../../src/api/findings/list.ts";
 import type { Overview, ReplicaOverview } from "../../src/api/overview.ts";
 import type { RespondingReplica } from "../../src/dashboard/model/replica.ts";
 
@@ -27,9 +28,12 @@ export function absent(number: number, problem: string, detail = "a sentence"): 
   return { node_id: `coordinator-${number}`, problem, detail };
 }
 
-/** Returns an overview of three healthy replicas with no tasks. By default, its findings follow from `more`. */
-export function overviewOf(more: Partial<Overview> = {}): Overview {
-  return withFindings({
+/**
+ * Returns an overview of three healthy replicas with no tasks. By default, its findings follow from `more`, and
+ * from those that the replicas have `reported`.
+ */
+export function overviewOf(more: Partial<Overview> = {}, reported: readonly Finding[] = []): Overview {
+  const facts = {
     sees_all: true,
     now: "2026-12-17T12:00:00.000Z",
     version: "0.1.0",
@@ -47,5 +51,6 @@ export function overviewOf(more: Partial<Overview> = {}): Overview {
     replicas: [replica(1, { role: "leader" }), replica(2), replica(3)],
     request_id: "r",
     ...more,
-  });
+  };
+  return { findings: findingsOf(facts, reported), ...facts };
 }

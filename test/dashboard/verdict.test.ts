@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
 import type { Blocker } from "../../src/api/blockers.ts";
+import { urgent } from "../../src/api/findings/finding.ts";
 import type { CircuitOverview, Overview } from "../../src/api/overview.ts";
 import { verdictOf } from "../../src/dashboard/model/verdict.ts";
 import { absent, overviewOf, replica } from "./overviews.ts";
@@ -259,7 +260,8 @@ test("neither idleness nor a waiting task hides how many more of five replicas m
 });
 
 test.each([false, true])("the headline isn't green while any finding is urgent (idle: %s)", (asleep) => {
-  expect(verdict({ asleep, warnings: ["sending to the FINISHED Queue keeps failing"] })).toEqual({
+  const stalled = urgent("finished-queue-stalled", "cluster", "sending to the FINISHED Queue keeps failing");
+  expect(verdict({ asleep, findings: [stalled] })).toEqual({
     mood: "warning",
     headline: "1 problem needs attention",
     detail: "Sending to the FINISHED Queue keeps failing. The cluster still works if 1 of 3 replicas fails.",

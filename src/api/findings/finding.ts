@@ -45,7 +45,6 @@ export const FINDING_CODES = [
   "hosts-too-far",
   "old-cluster-serving",
   "partial-view",
-  "unclassified",
 ] as const;
 export type FindingCode = (typeof FINDING_CODES)[number];
 

@@ -1,7 +1,7 @@
 /** Lists the findings that a replica can report from its own state. Their titles are the cluster's `warnings`. */
 import { CLUSTER, type Finding, type FindingCode, notice, urgent } from "../../api/findings/finding.ts";
 import type { ClusterView } from "../../api/members.ts";
-import { NOT_FINALIZED, ONLY_ONE_VOTER } from "../../api/notices.ts";
+import { NOT_FINALIZED } from "../../api/notices.ts";
 import { nameOf } from "../../protocol/replica-id.ts";
 import { votersOf } from "../../raft/index.ts";
 import { RULES_VERSION } from "../../state-machine/rules.ts";
@@ -63,7 +63,10 @@ function voterFindings({ members: { configuration } }: Engine): readonly Finding
     return [urgent("membership-changing", CLUSTER, title)];
   }
   const voters = votersOf(configuration).length;
-  if (voters === 1) return [notice("one-voter", CLUSTER, ONLY_ONE_VOTER)];
+  if (voters === 1)
+    return [
+      notice("one-voter", CLUSTER, "the cluster has only one voter, so it cannot tolerate any failure"),
+    ];
   const title = `${voters} voters tolerate no more failures than ${voters - 1}, but need a larger quorum: use an odd number`;
   return voters % 2 === 0 ? [urgent("even-voters", CLUSTER, title)] : [];
 }

@@ -3,7 +3,6 @@
  * bucket, so its result is cached. The store's health also follows the routers' real transfers.
  */
 import { CLUSTER, type Finding, notice } from "../../api/findings/finding.ts";
-import { KEEPS_VERSIONS } from "../../api/notices.ts";
 import type { Configuration } from "../../config/configuration.ts";
 import type { Role } from "../../config/tokens.ts";
 import { failingTransfers, storeUpMetric } from "../../files/health.ts";
@@ -59,6 +58,8 @@ type Context = Pick<RequestContext, "configuration" | "cluster">;
 type Cache = WeakMap<Configuration, Comparison>;
 type Others = readonly { readonly node_id: string; readonly process_id: string }[];
 
+const KEEPS_VERSIONS =
+  "the bucket has versioning enabled, so deleted files are only hidden. Make sure that a lifecycle rule expires noncurrent versions";
 const FINE: Stores = { refusals: [], error: undefined, is_split: false };
 const comparisons: Cache = new WeakMap();
 const ownTests: Cache = new WeakMap();
