@@ -4,18 +4,22 @@ import { checkSealedFields } from "./sealed-fields.ts";
 
 type FileIdentity = Readonly<Record<"file_id" | "sha256", string>>;
 
-/** Returns the check for a body with this unencrypted input and these encrypted files. */
-export function additionCheckOf(clear: object, sealedFiles: readonly FileIdentity[]): (body: object) => void {
-  const allowedInputs = [encodeBody(clear), "{}"];
+/** Returns the check for a body with this unencrypted input and `expect`, and these encrypted files. */
+export function additionCheckOf(
+  clear: object,
+  sealedExpect: unknown,
+  sealedFiles: readonly FileIdentity[],
+): (body: object) => void {
+  const sealedFields = { input: encodeBody(clear), expect: encodeBody(sealedExpect ?? {}) };
   const allowedFiles = sealedFiles.map(({ file_id, sha256 }) => ({ file_id, sha256 }));
   return (body) => {
     checkSealedFields(body, invalidValue);
-    const { input, files } = Object(body);
-    if (!allowedInputs.includes(encodeBody(input ?? {})))
-      throw notSent(
-        "input has changed since seal(), and would be sent unencrypted; pass all of it to seal()",
-      );
-    for (const [name, file] of Object.entries(files ?? {})) {
+    for (const [field, text] of Object.entries(sealedFields))
+      if (![text, "{}"].includes(encodeBody(Object(body)[field] ?? {})))
+        throw notSent(
+          `${field} has changed since seal(), and would be sent unencrypted; pass all of it to seal()`,
+        );
+    for (const [name, file] of Object.entries(Object(body).files ?? {})) {
       const { file_id, sha256 } = Object(file);
       if (!allowedFiles.some((own) => own.file_id === file_id || own.sha256 === sha256))
         throw notSent(

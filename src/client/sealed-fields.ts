@@ -6,7 +6,12 @@
 import { parseExactJson } from "../api/json-file.ts";
 import { OPTION_NAMES } from "../api/task-options.ts";
 import { InvalidField } from "../proofs/inputs/invalid-field.ts";
-import { checkClearSignals, NOT_PUBLIC, type PublicSignals } from "../proofs/systems/clear-signals.ts";
+import {
+  checkClearExpect,
+  checkClearSignals,
+  NOT_PUBLIC,
+  type PublicSignals,
+} from "../proofs/systems/clear-signals.ts";
 
 type Invalid = (field: string, message: string) => Error;
 
@@ -31,7 +36,7 @@ function checkClearParameters(abi: unknown, input: object): void {
   if (secret !== undefined) throw new InvalidField(`input.${secret}`, NOT_PUBLIC);
 }
 
-/** Checks a task's fields if it is sealed. If it also has an input, returns a check that this input is public. */
+/** Checks a task's fields if it is sealed. If it has an input or `expect`, returns a check that they are public. */
 export function checkStoredTask(
   task: unknown,
   encode: (task: object) => string,
@@ -42,9 +47,10 @@ export function checkStoredTask(
   const sent = Object(parseExactJson(encode(Object(task))));
   checkSealedFields(sent, invalid);
   const clear = Object(sent.input);
-  if (Object.keys(clear).length === 0) return undefined;
+  if (Object.keys(clear).length === 0 && sent.expect == null) return undefined;
   return ({ signals, abi }) => {
     try {
+      checkClearExpect(signals, abi !== undefined, sent.expect);
       if (abi === undefined) checkClearSignals(signals, clear);
       else checkClearParameters(abi, clear);
     } catch (error) {

@@ -6,7 +6,13 @@
 import { parseExactJson } from "../api/json-file.ts";
 import type { ListedInput } from "../proofs/inputs/input-list.ts";
 import { InvalidField } from "../proofs/inputs/invalid-field.ts";
-import { declaredValues, readSignals, rootOf, withQuotedIntegers } from "../proofs/inputs/signal-input.ts";
+import {
+  declaredValues,
+  LEVELS_MAX,
+  readSignals,
+  rootOf,
+  withQuotedIntegers,
+} from "../proofs/inputs/signal-input.ts";
 import { encodeBody, invalidValue, notSent } from "./encode.ts";
 
 /** The fields of `circuits.get` that the check reads. */
@@ -16,6 +22,7 @@ export interface DescribedCircuit {
   readonly inputs?: readonly ListedInput[] | undefined;
   readonly artifacts?: object | undefined;
   readonly abi?: unknown;
+  readonly retired?: boolean | undefined;
 }
 
 /**
@@ -39,15 +46,19 @@ export function checkSignals(
   const text = encodeBody(input);
   // circom's tools round large numbers, whereas a prover's command receives every digit.
   const values: unknown = "wasm" in artifacts ? JSON.parse(text) : withQuotedIntegers(parseExactJson(text));
+  const unknown = (name: string) => new InvalidField(`input.${name}`, `is not an input of ${circuitName}`);
 
   try {
-    const given = readSignals(values, "input", all ? undefined : (name) => roots.has(rootOf(name)));
+    const isDeclared = (name: string): boolean => roots.has(rootOf(name));
+    // Report an unknown name before its value is read, because a stray field often isn't a number.
+    for (const [name, value] of all ? Object.entries(Object(values)) : [])
+      if (!isDeclared(name) && [value].flat(LEVELS_MAX).length > 0) throw unknown(name);
+    const given = readSignals(values, "input", all ? undefined : isDeclared);
     const found = declaredValues(given, declared, "input");
     const missing = declared.find(({ name }) => !found.has(name));
     if (missing) throw new InvalidField(`input.${missing.name}`, "is missing");
     for (const [name, { length }] of all ? given : [])
-      if (length > 0 && !found.has(name) && !roots.has(name))
-        throw new InvalidField(`input.${name}`, `is not an input of ${circuitName}`);
+      if (length > 0 && !found.has(name) && !roots.has(name)) throw unknown(name);
   } catch (error) {
     throw error instanceof InvalidField ? invalidValue(error.field, error.message) : error;
   }

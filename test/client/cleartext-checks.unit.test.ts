@@ -59,6 +59,7 @@ test.for([
   ["a private input in a stored body", { ...stored, input: { p: 2, s: 3 } }, "input.s"],
   ["a field beside a stored body", { ...stored, s: 3 }, "the field s"],
   ["a field beside a new body", { ...body, s: 3 }, "the field s"],
+  ["an expect beside a new body", { ...body, expect: { s: 3 } }, "expect has changed since seal()"],
   ["a new body as sealed", { input: { s: 3 }, sealed: body }, "no envelope"],
   ["a stored body as sealed", { input: { s: 3 }, sealed: stored }, "no envelope"],
 ] as const)("the client doesn't send %s", async ([, task, reason]) => {
@@ -80,4 +81,30 @@ test("seal refuses a condition inside the input, unless the circuit has signals"
   const [input, { recipient }] = [{ p: 1, expect: { prefix: "0xab" } }, body.sealed];
   await expect(seal("vm", { input }, { recipient })).rejects.toThrow("input.expect would be passed");
   expect((await seal("c", { input }, { recipient, public: ["p"] })).input).toEqual({ p: 1 });
+});
+
+const SIGNALS = [{ name: "out", count: 1 }];
+
+test.for([
+  ["circom", { signals: SIGNALS }, { out: 1 }],
+  ["Noir", { abi: { parameters: NOIR_PARAMETERS } }, { return: 1 }],
+  ["zkVM", {}, { prefix: "0xab", sha256: null }],
+] as const)(
+  "given a %s circuit, seal refuses an expect that names a private value",
+  async ([, parts, valid]) => {
+    const sealing = { recipient: body.sealed.recipient, circuit: { name: "c", ...parts } };
+    await expect(seal("c", { input: { s: 3 }, expect: { s: 3 } }, sealing)).rejects.toMatchObject({
+      kind: "usage",
+      message: expect.stringContaining("expect.s is not public"),
+    });
+    expect((await seal("c", { input: { s: 3 }, expect: valid }, sealing)).expect).toEqual(valid);
+  },
+);
+
+test("the client doesn't send an expect that names a private signal, in a new or a stored body", async () => {
+  const { tasks, methods } = await distantCluster();
+  const task = await seal("a", { input: { s: 3 }, expect: { s: 3 } }, { recipient: body.sealed.recipient });
+  for (const given of [task, JSON.parse(JSON.stringify(task))])
+    await expect(tasks.submit("a", given)).rejects.toThrow("expect.s is not public");
+  expect(methods()).not.toContain("POST");
 });

@@ -73,6 +73,7 @@ test.for<[object, string]>([
     "input.b is 2^53 or larger, so pass it as a decimal string",
   ],
   [{ ...INPUT, c: 1 }, "input.c is not an input of factors"],
+  [{ ...INPUT, memo: "hi" }, "input.memo is not an input of factors"],
 ])("given the circuit, seal rejects %j", async ([input, message]) => {
   await expect(sealChecked(input)).rejects.toMatchObject({ kind: "input", message });
 });
@@ -93,4 +94,17 @@ test("seal accepts every form of a signal that circom does", async () => {
   const inputs = ["p[0].x", "p[0].y"].map((name) => ({ name, count: 1 }));
   for (const p of [[{ x: 1, y: 2 }], [1, 2]])
     await seal("bus", { input: { p } }, { recipient, circuit: { name: "bus", inputs } });
+});
+
+test("seal refuses a retired circuit as the cluster does, whatever the input", async () => {
+  const path = "examples/worker/circuit/factors";
+  await cluster.addCircuit("old", { wasm: `${path}.wasm`, zkey: `${path}.zkey` });
+  await cluster.client.circuits.retire("old");
+  const retired = { code: "circuit-retired", kind: "usage", retryable: false };
+  await expect(submit({ input: INPUT }, "old")).rejects.toMatchObject(retired);
+  const circuit = await cluster.client.circuits.get("old", { inputs: true });
+  for (const input of [INPUT, {}, { n: Number.NaN }])
+    await expect(seal("old", { input }, { recipient, public: ["n"], circuit })).rejects.toMatchObject(
+      retired,
+    );
 });
