@@ -19,7 +19,6 @@ interface Schema {
   readonly type?: string | readonly string[];
   readonly format?: string;
   readonly description?: string;
-  readonly deprecated?: boolean;
   readonly enum?: readonly unknown[];
   readonly const?: unknown;
   readonly default?: unknown;
@@ -125,9 +124,9 @@ function fieldRow(name: string, schema: Schema, required: boolean): string {
 
 function fields(schema: Schema): readonly string[] {
   if (schema.allOf !== undefined) return schema.allOf.flatMap(fields);
-  return Object.entries(schema.properties ?? {})
-    .filter(([, field]) => !field.deprecated)
-    .map(([name, field]) => fieldRow(name, field, schema.required?.includes(name) === true));
+  return Object.entries(schema.properties ?? {}).map(([name, field]) =>
+    fieldRow(name, field, schema.required?.includes(name) === true),
+  );
 }
 
 function table(rows: readonly string[]): string {
@@ -260,7 +259,7 @@ function schemaSection([name, schema]: readonly [string, Schema]): string {
 export function apiPage(): string {
   const document = openApi(routes) as unknown as Document;
   const sections = Object.entries(tags).flatMap(([tag, meaning]) => {
-    const own = routes.filter((route) => route.tag === tag && !route.deprecated);
+    const own = routes.filter((route) => route.tag === tag);
     return [`## ${tag}\n\n${meaning}`, ...own.map((route) => operationSection(document, route))];
   });
   // Request schemas are already shown with their routes, so leave them out of the Schemas section.
@@ -268,10 +267,6 @@ export function apiPage(): string {
     .flatMap((methods) => Object.values(methods))
     .flatMap(({ requestBody }) => Object.values(requestBody?.content ?? {}))
     .flatMap(({ schema }) => formsOf(document, schema).names);
-  // A response's schema is named after its operation.
-  const hidden = routes.flatMap(({ deprecated, operationId }) =>
-    deprecated ? operationId.replace(/^./, (first) => first.toUpperCase()) : [],
-  );
   const codes = problemCodes.map(
     (code) =>
       `| \`${code}\` | ${problemStatus(code)} | ${problemTitle(code)} | ${problemIsRetryable(code) ? "yes" : ""} |`,
@@ -291,7 +286,7 @@ export function apiPage(): string {
     "`removal-unsafe` and `transfer-failed` aren't retryable if the cluster has only one voter.",
     "## Schemas",
     ...Object.entries(document.components.schemas)
-      .filter(([name]) => !requests.includes(name) && !hidden.some((start) => name.startsWith(start)))
+      .filter(([name]) => !requests.includes(name))
       .toSorted(([a], [b]) => (a < b ? -1 : 1))
       .map(schemaSection),
   ].join("\n\n")}\n`;

@@ -5,7 +5,7 @@ import { ROLES } from "../config/tokens.ts";
 import { SIGNALS_MAX } from "../proofs/inputs/bounds.ts";
 import { ANY_OBJECT, warnings } from "./fields.ts";
 
-/** Old clients rely on the order of these fields. Replicas add further fields after them. */
+/** Replicas add further fields after these. */
 export const health = z
   .looseObject({
     status: z.enum(["healthy", "degraded", "unhealthy"]),

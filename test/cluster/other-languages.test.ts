@@ -271,8 +271,8 @@ describe("clients that use one struct for all requests", () => {
   ])("%s accepts and ignores a redundant circuit name and empty fields", async (circuit, input) => {
     const { task_id } = (await submit(circuit, { input, delay_ms: 3_600_000 })).body;
     const task = { circuit, input, ...empty };
-    expect((await submit(`${circuit}/strict`, task)).body).toMatchObject({ status: "cached", task_id });
-    expect((await submit("batch/strict", { items: [task] })).body.items).toMatchObject([{ task_id }]);
+    expect((await submit(circuit, task)).body).toMatchObject({ status: "cached", task_id });
+    expect((await submit("batch", { items: [task] })).body.items).toMatchObject([{ task_id }]);
   });
 
   test("a mismatched circuit in the body or an uncheckable `expect` isn't silently accepted", async () => {
@@ -284,7 +284,7 @@ describe("clients that use one struct for all requests", () => {
   test("the response to a completed upload can be used as a file reference", async () => {
     const { file_id } = await client().files.upload(new Uint8Array([1]));
     const { body: trace } = await cluster.post(`/api/v1/files/${file_id}/complete`, "");
-    expect((await submit("program/strict", { files: { trace } })).status).toBe(202);
+    expect((await submit("program", { files: { trace } })).status).toBe(202);
   });
 });
 

@@ -1,6 +1,6 @@
 /**
  * Tests that RISC Zero versions before 3.2 are accepted only where a circuit chooses them. The proofs
- * use throwaway keys; the `unsound-versions` trial uses the published ones.
+ * use throwaway keys.
  */
 import { createHash } from "node:crypto";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";

@@ -70,8 +70,6 @@ const ROWS: Readonly<Record<string, readonly string[]>> = {
   "submit, cancel, retry and delete tasks": [
     "POST /api/v1/tasks/:circuit",
     "POST /api/v1/tasks/batch",
-    "POST /api/v1/tasks/:circuit/strict",
-    "POST /api/v1/tasks/batch/strict",
     "POST /api/v1/tasks/bulk",
     "POST /api/v1/tasks/:task_id/cancel",
     "POST /api/v1/tasks/:task_id/retry",

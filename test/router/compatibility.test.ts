@@ -6,15 +6,13 @@ import { releasedDocument } from "../release/releases.ts";
 import { type Document, incompatibilities } from "./compatibility.ts";
 
 test("the API is backward compatible with the last release", () => {
-  // The check can't tell that zod's newer pattern for UUIDs only adds upper case to this one value.
-  const released = JSON.stringify(releasedDocument()).replaceAll(
-    "|ffffffff-ffff-ffff-ffff-ffffffffffff)",
-    "|[fF]{8}-[fF]{4}-[fF]{4}-[fF]{4}-[fF]{12})",
-  );
-  const breaksInChangelog = ["GET /api/v1/session 200.file_extensions: is gone"];
-  expect(incompatibilities(JSON.parse(released), JSON.parse(JSON.stringify(openApi(routes))))).toEqual(
-    breaksInChangelog,
-  );
+  const breaksInChangelog = [
+    "GET /api/v1/tasks 200.file: is gone",
+    "POST /api/v1/tasks/{circuit}/strict: is gone",
+    "POST /api/v1/tasks/batch/strict: is gone",
+  ];
+  const breaks = incompatibilities(releasedDocument(), JSON.parse(JSON.stringify(openApi(routes))));
+  expect(breaks.toSorted()).toEqual(breaksInChangelog.toSorted());
 });
 
 describe("the compatibility check", () => {

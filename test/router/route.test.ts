@@ -17,9 +17,7 @@ const PARAMS: Readonly<Record<string, string>> = { circuit: "merkle", replica: "
 const VALUE = "a-private-value";
 
 const strict = routes.filter((route) => !isLenient(route));
-const plain = (route: Route): Route =>
-  routes.find(({ path, method }) => method === route.method && `${path}/strict` === route.path) ?? route;
-const bodyOf = (route: Route) => plain(route).documentedBody ?? route.body;
+const bodyOf = (route: Route) => route.documentedBody ?? route.body;
 const urlOf = ({ path }: Route): string => path.replace(/:(\w+)/g, (_, name) => PARAMS[name] ?? ID);
 
 function answering() {
@@ -117,7 +115,7 @@ describe.for(strict)("$method $path", (route) => {
 });
 
 // A task's fields depend on its circuit. test/cluster/unknown-fields.test.ts covers registered circuits.
-describe.for(["", "/strict"])("a submission to /api/v1/tasks/…%s", (suffix) => {
+describe("a submission", () => {
   const leaves = ["01"];
 
   test.for([
@@ -129,23 +127,23 @@ describe.for(["", "/strict"])("a submission to /api/v1/tasks/…%s", (suffix) =>
     [{ input: { leaves }, name: 7 }, /^name must be a string/],
     [{ input: { leaves }, name: "n".repeat(101) }, /^name must have at most 100 characters/],
   ] as const)("rejects %j", async ([task, message]) => {
-    expect(await refusal("POST", `/api/v1/tasks/merkle${suffix}`, task)).toMatch(message);
+    expect(await refusal("POST", "/api/v1/tasks/merkle", task)).toMatch(message);
     if (!("input" in task)) return;
-    const detail = await refusal("POST", `/api/v1/tasks/batch${suffix}`, {
+    const detail = await refusal("POST", "/api/v1/tasks/batch", {
       items: [{ circuit: "merkle", ...task }],
     });
     expect(String(detail).replace("items[0].", "")).toMatch(message);
   });
 
   test("rejects another circuit in the body", async () => {
-    expect(await refusal("POST", `/api/v1/tasks/merkle${suffix}`, { leaves, circuit: "range" })).toContain(
+    expect(await refusal("POST", "/api/v1/tasks/merkle", { leaves, circuit: "range" })).toContain(
       "does not match",
     );
   });
 
   test("rejects an option beside the items", async () => {
     const batch = { items: [{ circuit: "merkle", input: { leaves } }], requires: { gpu: VALUE } };
-    expect(await refusal("POST", `/api/v1/tasks/batch${suffix}`, batch)).toBe(
+    expect(await refusal("POST", "/api/v1/tasks/batch", batch)).toBe(
       "requires is unknown; put it in each item",
     );
   });

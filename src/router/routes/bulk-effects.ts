@@ -83,14 +83,14 @@ export async function warnOfEffects(
     "scheduled task",
     "will start without waiting for the rest of the delay",
   );
-  const deadlines = new Map(parts.flatMap((part) => part.deadlines ?? []));
+  const deadlines = new Map(parts.flatMap((part) => part.deadlines));
   const passed = [...deadlines.values()].filter((deadline) => deadline <= Date.now()).length;
   warn(
     passed,
     "task",
     `will lose ${passed === 1 ? "its deadline, which has" : "their deadlines, which have"} passed`,
   );
-  const invalid = new Set(parts.flatMap((part) => part.invalid ?? [])).size;
+  const invalid = new Set(parts.flatMap((part) => part.invalid)).size;
   warn(
     invalid,
     "task",
