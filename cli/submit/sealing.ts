@@ -80,7 +80,7 @@ export async function sealingOf(
   for (const [flag, key] of Object.entries({ seal: recipient, "result-to": resultTo ?? recipient }))
     if (!(await isRecipient(key)))
       throw new UsageProblem(
-        `--${flag} must be a recipient (a public key that starts with age1). \`${commandLine("key")} FILE\` prints the recipient of a key file. Post-quantum, SSH and plugin keys aren't supported.`,
+        `--${flag} must be a recipient (a public key that starts with age1). \`${commandLine("key")} FILE\` prints the recipient of a key file. SSH and plugin keys aren't supported.`,
       );
   if (circuit.source === "built-in")
     throw new UsageProblem(

@@ -26,7 +26,7 @@ import {
   workerCursorParameter,
 } from "./fields.ts";
 import { offeredFiles } from "./files.ts";
-import { RECIPIENTS_MAX, recipient, sealed } from "./sealed.ts";
+import { RECIPIENTS_MAX, recipient, sealed, storedRecipient } from "./sealed.ts";
 import type { Repairs } from "./validation.ts";
 
 const workerStates = ["active", "suspect", "dead"] as const;
@@ -77,7 +77,7 @@ export const registration = z.object({
     .max(RECIPIENTS_MAX)
     .optional()
     .describe(
-      "The public keys whose sealed tasks this worker can decrypt. They are recorded as capabilities.",
+      "The public keys whose sealed tasks this worker can decrypt. They are recorded as capabilities, in the form of a task's `sealed_to`.",
     ),
   reads_parents: z
     .boolean()
@@ -129,7 +129,12 @@ const leaseOffer = z
       .describe("The input as submitted. Its numbers may exceed the precision of a double."),
     files: offeredFiles.optional().describe("Sent only to workers with the `files` capability."),
     sealed: z
-      .object(sealed.shape)
+      .object({
+        ...sealed.shape,
+        recipient: storedRecipient.describe(
+          "The task's `sealed_to`, which identifies the key to decrypt with.",
+        ),
+      })
       .optional()
       .describe("Sent only to workers that registered the task's recipient."),
     expect: z

@@ -1,8 +1,9 @@
 /**
- * Wraps the parts of age encryption that sealed tasks use: X25519 keys, ASCII armor and streams. The library
+ * Wraps the parts of age encryption that sealed tasks use: its own keys, ASCII armor and streams. The library
  * is loaded lazily.
  */
 import { decodeText } from "../api/json-file.ts";
+import { RECIPIENT } from "../util/recipients.ts";
 import type { FileSource } from "./files.ts";
 
 const library = () => import("age-encryption");
@@ -14,20 +15,19 @@ export type Bytes = ReadableStream<Uint8Array>;
 /** Maps each recipient (public key) to its secret key, in the order in which they appear in the key file. */
 export type Identities = ReadonlyMap<string, string>;
 
+/** Generates an X25519 key, which pools of every release can use. */
 export async function newIdentity(): Promise<{ readonly identity: string; readonly recipient: string }> {
   const { generateX25519Identity, identityToRecipient } = await library();
   const identity = await generateX25519Identity();
   return { identity, recipient: await identityToRecipient(identity) };
 }
 
-/** The kinds of age identity that can't decrypt a sealed task, which is always encrypted to an X25519 key. */
+/** The kinds of age identity that can't decrypt a sealed task. */
 const OTHER_KINDS = [
-  [/^AGE-SECRET-KEY-PQ-1/, "a post-quantum key"],
   [/^AGE-PLUGIN-/, "a plugin identity"],
   [/^-----BEGIN [A-Z ]*PRIVATE KEY-----/, "an SSH key"],
 ] as const;
-const X25519_ONLY =
-  "Troika supports only X25519 keys. Create one with `troika key`, or with `age-keygen` without -pq";
+const OWN_KEYS_ONLY = "Troika supports only age's own keys. Create one with `troika key` or `age-keygen`";
 
 /**
  * Parses a key file created by `troika key` or `age-keygen`, or several such files concatenated.
@@ -35,7 +35,7 @@ const X25519_ONLY =
  * Messages never quote the contents, and are worded to follow the file's name, as in "has no secret key".
  *
  * @param onSkipped Called with a message for each key of an unsupported type.
- * @throws {SyntaxError} If a line is invalid or there is no X25519 key.
+ * @throws {SyntaxError} If a line is invalid or there is no supported key.
  */
 export async function parseIdentities(
   content: string | Uint8Array,
@@ -49,12 +49,11 @@ export async function parseIdentities(
   for (const [index, spaced] of text.split(/\r\n?|\n/).entries()) {
     const line = spaced.trim();
     const [, kind] = OTHER_KINDS.find(([pattern]) => pattern.test(line)) ?? [];
-    if (kind !== undefined) skipped.push(`has ${kind} on line ${index + 1}, but ${X25519_ONLY}`);
+    if (kind !== undefined) skipped.push(`has ${kind} on line ${index + 1}, but ${OWN_KEYS_ONLY}`);
     const isIgnored = inSshKey || kind !== undefined || line === "" || line.startsWith("#");
     if (line.startsWith("-----")) inSshKey = kind !== undefined;
     if (isIgnored) continue;
-    const isKey = line.startsWith("AGE-SECRET-KEY-1");
-    const recipient = isKey ? await identityToRecipient(line).catch(() => undefined) : undefined;
+    const recipient = await identityToRecipient(line).catch(() => undefined);
     if (recipient === undefined)
       throw new SyntaxError(`has no secret key (AGE-SECRET-KEY-1…) on line ${index + 1}`);
     identities.set(recipient, line);
@@ -75,7 +74,7 @@ let lastRecipient: string | undefined;
  * would reveal a secret key passed by mistake.
  */
 export async function isRecipient(text: string): Promise<boolean> {
-  if (!/^age1[a-z0-9]{58}$/.test(text)) return false;
+  if (!RECIPIENT.test(text)) return false;
   if (text === lastRecipient) return true;
   const isValid = await encryptText("", text).then(
     () => true,

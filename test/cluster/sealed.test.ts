@@ -380,9 +380,23 @@ test("submit uploads only age files for a request that is sealed already", async
   const submit = async (content: string) =>
     (await troika("submit", "echo", byHand, "--file", `data=${written("attached", content)}`, "--no-wait"))
       .text;
-  for (const plain of [SECRET, ""]) expect(await submit(plain)).toContain("isn't encrypted with age");
-  for (const encrypted of ["age-encryption.org/v1\n", await encryptText("data", recipient)])
-    expect(await submit(encrypted)).toContain("pending");
+  for (const other of [SECRET, "", `age-encryption.org/${SECRET}`, await encryptText("data", recipient)])
+    expect(await submit(other)).toContain("isn't a binary age file");
+  expect(await submit("age-encryption.org/v1\n")).toContain("pending");
+});
+
+test("submit doesn't send an expect that names a private signal", async () => {
+  const request = JSON.stringify({ input: INPUT, expect: { preimage: INPUT.preimage } });
+  const { text } = await setting.troika(
+    "submit",
+    "hash",
+    request,
+    "--seal",
+    recipient,
+    "--public",
+    "context",
+  );
+  expect(text).toContain("expect.preimage is not public");
 });
 
 test("the client refuses an input or a file that was added after seal", async () => {

@@ -11,8 +11,14 @@ test("the API is backward compatible with the last release", () => {
     "POST /api/v1/tasks/{circuit}/strict: is gone",
     "POST /api/v1/tasks/batch/strict: is gone",
   ];
+  // The check can't compare patterns. This one still accepts every X25519 recipient.
+  const widened = [
+    "POST /api/v1/tasks/batch request.items[].sealed.recipient",
+    "POST /api/v1/tasks/{circuit}/ request.sealed.recipient",
+    "POST /api/v1/workers request.recipients[]",
+  ].map((field) => `${field}: has the pattern ^age1(?:[02-9ac-hj-np-z]{58}|pq1[02-9ac-hj-np-z]{1952})$`);
   const breaks = incompatibilities(releasedDocument(), JSON.parse(JSON.stringify(openApi(routes))));
-  expect(breaks.toSorted()).toEqual(breaksInChangelog.toSorted());
+  expect(breaks.toSorted()).toEqual([...breaksInChangelog, ...widened].toSorted());
 });
 
 describe("the compatibility check", () => {

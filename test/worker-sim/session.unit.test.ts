@@ -113,3 +113,39 @@ test("heartbeats continue while the pool's attempts to re-register a rejected ci
   await session.sendHeartbeats();
   expect(heartbeats).toBe(3);
 });
+
+test("a worker keeps its other keys while the cluster's release rejects a post-quantum one", async () => {
+  const recipients = [`age1pq1${"q".repeat(1_952)}`, `age1${"q".repeat(58)}`];
+  const sent: unknown[] = [];
+  let isUpgraded = false;
+  const session = createSession({
+    client: createClient({
+      url: "http://localhost",
+      async fetch(_, init) {
+        const body = JSON.parse(await new Response(init?.body).text());
+        sent.push(body.recipients);
+        if (isUpgraded || !body.recipients.includes(recipients[0]))
+          return Response.json({ lease_ms: 30_000, heartbeat_interval_ms: 10_000, circuits: [] });
+        const errors = [{ pointer: "/recipients/0", detail: "must be an age X25519 recipient" }];
+        return Response.json(
+          { code: "invalid-request", status: 400, detail: "invalid", retryable: false, errors },
+          { status: 400, headers: { "content-type": "application/problem+json" } },
+        );
+      },
+    }),
+    log() {},
+    registration: { worker_id: "w", boot_id: "b", recipients },
+    offer: () => ({ circuits: [], max_concurrent_tasks: 1 }),
+    signal: new AbortController().signal,
+    holdsLeases: () => false,
+    listing: () => [],
+    onRegistered() {},
+    onHeartbeat() {},
+    mayRegister: () => true,
+    skipsHeartbeat: () => false,
+  });
+  await session.register();
+  isUpgraded = true;
+  await session.register();
+  expect(sent).toEqual([recipients, recipients.slice(1), recipients]);
+});

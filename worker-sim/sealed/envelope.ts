@@ -8,7 +8,7 @@
 import { isDeepStrictEqual } from "node:util";
 import * as z from "zod";
 import { parseExactJson } from "../../src/api/json-file.ts";
-import { recipient, type Sealed } from "../../src/api/sealed.ts";
+import { recipient, type Sealed, storedForm } from "../../src/api/sealed.ts";
 import { decryptText, type Identities, isRecipient } from "../../src/client/age.ts";
 import { fileExtension, inputObject, shallowJson } from "../../src/proofs/systems/fields.ts";
 import { losesDigits, withExactNumbers, writeExactJson } from "../../src/util/exact-numbers.ts";
@@ -29,7 +29,10 @@ const plainText = z.strictObject({
       z.string(),
       z.strictObject({
         sha256: z.string().toLowerCase(),
-        key: z.string().trim().startsWith("AGE-SECRET-KEY-1"),
+        key: z
+          .string()
+          .trim()
+          .regex(/^AGE-SECRET-KEY-(PQ-)?1/),
         extension: fileExtension.nullish(),
       }),
     )
@@ -44,8 +47,13 @@ export interface Opened {
   readonly result_to: string | undefined;
 }
 
+/** Returns the secret key for a recipient that the cluster has named, which may be in its short form. */
+export function identityFor(stored: string, identities: Identities): string | undefined {
+  return identities.entries().find(([key]) => storedForm(key) === stored)?.[1];
+}
+
 async function read({ recipient, envelope }: Sealed, identities: Identities): Promise<PlainText> {
-  const identity = identities.get(recipient);
+  const identity = identityFor(recipient, identities);
   if (identity === undefined) throw sealedError("identity-missing");
   const bytes = await decryptText(envelope, identity).catch((cause: unknown) => {
     throw sealedError("envelope-unreadable", cause);

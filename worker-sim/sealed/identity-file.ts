@@ -3,6 +3,7 @@ import { readFile } from "node:fs/promises";
 import { SettingProblem } from "../../process/problem.ts";
 import { describeError } from "../../process/system-error.ts";
 import { type Identities, parseIdentities } from "../../src/client/age.ts";
+import { RECIPIENT } from "../../src/util/recipients.ts";
 
 /**
  * Reads and parses the secret keys at `path`.
@@ -19,7 +20,7 @@ export async function readIdentityFile(setting: string, path: string): Promise<I
       console.warn(`troika: warning: ${path} ${text}.`),
     );
   } catch (error) {
-    if (/^age1[a-z\d]{58}$/.test(path))
+    if (RECIPIENT.test(path))
       throw new SettingProblem(
         setting,
         "must be the path of the secret key file, not its recipient (public key).",

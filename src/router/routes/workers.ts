@@ -4,6 +4,7 @@ import { LIST_LIMIT_MAX } from "../../api/fields.ts";
 import type { Result } from "../../api/problem.ts";
 import { problem } from "../../api/problem.ts";
 import { renderWorker, withoutUndefined } from "../../api/render.ts";
+import { storedForm } from "../../api/sealed.ts";
 import {
   draining,
   heartbeat,
@@ -89,7 +90,7 @@ export const workerRoutes: readonly Route[] = [
           circuitProblem(name, context.caller)?.detail ??
             `the worker won't receive tasks for the circuit ${name}: ${reasonLeftOut(keyOf(name), ineligible.value.get(name))}`,
         );
-      const traits = [...capabilities, ...recipients];
+      const traits = [...capabilities, ...recipients.map(storedForm)];
       const capabilitiesField = traits.length === 0 ? {} : { capabilities: traits };
       const prefetchField =
         prefetch && capabilities.includes("phases")

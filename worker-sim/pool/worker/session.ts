@@ -16,6 +16,7 @@ import { hasCode, isRefusal, requestedDelayMs } from "../../../src/client/errors
 import { type Client, ClientError } from "../../../src/client/index.ts";
 import { systemCapabilities } from "../../../src/proofs/systems/index.ts";
 import { LEASE_PERIODS_UNTIL_DEAD } from "../../../src/state-machine/records.ts";
+import { isPostQuantum } from "../../../src/util/recipients.ts";
 import type { PoolLog } from "../../log.ts";
 
 /**
@@ -113,7 +114,7 @@ export function createSession(options: SessionOptions): Session {
   /** The circuits that the cluster has accepted in any registration. */
   const accepted = new Set<string>();
   /**
-   * When to re-register. Set while the cluster is rejecting one of our circuits. We keep trying because the
+   * When to re-register. Set while the cluster is rejecting one of our circuits or keys. We keep trying because the
    * cluster may be in the middle of a restore, and will accept the circuit once it has imported its backup.
    */
   let nextRegistration: { readonly at: number; readonly since: number } | undefined;
@@ -125,12 +126,14 @@ export function createSession(options: SessionOptions): Session {
 
   // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: One retry loop. Its flat guards score high because they sit inside a closure and a loop.
   async function registerOnce(): Promise<Registered | undefined> {
+    let withoutNewKeys: Pick<Registration, "recipients"> | undefined;
     for (let failures = 0; !signal.aborted; failures++) {
       try {
         const offer = options.offer();
         const registered = await client.workers.register(
           {
             ...registration,
+            ...withoutNewKeys,
             capabilities: [...systemCapabilities, ...(registration.capabilities ?? [])],
             ...offer,
           },
@@ -142,11 +145,12 @@ export function createSession(options: SessionOptions): Session {
         const offered = offer.circuits.map((one) => (typeof one === "string" ? one : one.name));
         const rejectedCircuits = offered.filter((name) => !circuits.includes(name));
         const [now, since] = [Date.now(), nextRegistration?.since ?? Date.now()];
-        const longestMs = rejectedCircuits.some((name) => accepted.has(name))
-          ? REREGISTER_PERIODS_MAX * leaseMs
-          : Infinity;
+        const longestMs =
+          withoutNewKeys || rejectedCircuits.some((name) => accepted.has(name))
+            ? REREGISTER_PERIODS_MAX * leaseMs
+            : Infinity;
         const at = now + Math.min(leaseMs + now - since, longestMs);
-        nextRegistration = rejectedCircuits.length > 0 ? { at, since } : undefined;
+        nextRegistration = withoutNewKeys || rejectedCircuits.length > 0 ? { at, since } : undefined;
         heartbeatIntervalMs = registered.heartbeat_interval_ms;
         log("registered", {
           slots: offer.max_concurrent_tasks,
@@ -175,6 +179,14 @@ export function createSession(options: SessionOptions): Session {
       } catch (error) {
         if (signal.aborted) return undefined;
         if (!(error instanceof ClientError)) throw error;
+        // Release 0.18.0 rejects post-quantum keys. After a rollback to it, keep proving with the other keys.
+        if (!withoutNewKeys && error.errors.some(({ pointer }) => pointer.startsWith("/recipients/"))) {
+          withoutNewKeys = {
+            recipients: registration.recipients?.filter((key) => !isPostQuantum(key)) ?? [],
+          };
+          log("the cluster must be upgraded before this pool can use its post-quantum keys", {}, "warn");
+          continue;
+        }
         // A rejection isn't fatal while there are proofs to finish. Neither is a 401 after an earlier
         // success, because the token file may still be updated.
         const waits = options.holdsLeases() || (leaseMs > 0 && error.status === 401);

@@ -2,6 +2,7 @@
 import type { CircuitView } from "../../../api/circuits.ts";
 import type { TaskView } from "../../../api/tasks.ts";
 import { rootOf } from "../../../proofs/inputs/signal-input.ts";
+import { isPostQuantum } from "../../../util/recipients.ts";
 import { shellWord } from "../../../util/shell.ts";
 
 type Task = Pick<TaskView, "task_id" | "circuit" | "sealed_to" | "files" | "verified">;
@@ -10,7 +11,7 @@ type Task = Pick<TaskView, "task_id" | "circuit" | "sealed_to" | "files" | "veri
 const identityOf = ({ sealed_to, verified }: Partial<Task>): readonly string[] =>
   sealed_to !== undefined && verified === false ? ["--identity KEY_FILE"] : [];
 
-/** Submits a sealed task like this one. Without `sealed_to`, the user has to fill in the pools' key. */
+/** Submits a sealed task like this one. Unless `sealed_to` is a complete key, the user has to fill in the pools'. */
 export function sealArguments(
   task: Partial<Task> & Pick<Task, "circuit">,
   definition: CircuitView | undefined,
@@ -21,7 +22,7 @@ export function sealArguments(
   return [
     `submit ${shellWord(circuit)} @input.json`,
     ...Object.keys(files).map((name) => `--file ${name}=FILE`),
-    `--seal ${shellWord(sealed_to)}`,
+    `--seal ${isPostQuantum(sealed_to) ? "POOL_KEY" : shellWord(sealed_to)}`,
     ...(inputs.size === 0 ? [] : [`--public ${shellWord([...inputs].join())}`]),
     ...identityOf({ ...task, sealed_to }),
   ].join(" ");
