@@ -2,7 +2,6 @@
 import { setImmediate } from "node:timers/promises";
 import { expect, onTestFinished, test, vi } from "vitest";
 import type { LeaseOffer } from "../../src/api/workers.ts";
-import { Workspaces } from "../../worker-sim/artifacts/workspaces.ts";
 import { Machine, NO_DEMAND } from "../../worker-sim/machine/admission-control.ts";
 import { EarlyConfirmation } from "../../worker-sim/pool/jobs/early-confirmation.ts";
 import { createJobAdmission, type JobAdmissionOptions } from "../../worker-sim/pool/jobs/job-admission.ts";
@@ -52,19 +51,6 @@ test("witnesses stay within the pool's memory, and one that exceeds it runs alon
   expect(await started()).toEqual(["a", "b"]);
   for (const finish of finishers) finish();
   expect(await started()).toEqual(["a", "b", "huge"]);
-});
-
-test("if the disk is short of space, a witness waits until a slot is free for its task", async () => {
-  const { add, started } = worker();
-  const [running, next] = [add("a"), add("b")];
-  await running.turn.begin();
-  const disk = new Workspaces("/");
-  vi.spyOn(disk, "fitsAll").mockResolvedValue(false);
-  await disk.run("/b", async () => next.turn.worksIn("/b", disk));
-  next.calculate(1);
-  expect(await started()).toEqual([]);
-  running.turn.proved();
-  expect(await started()).toEqual(["b"]);
 });
 
 test.each([

@@ -45,7 +45,7 @@ async function proveWith(prove: Prover["prove"], given = job, abi?: Abi) {
     end() {},
     worksIn() {},
     aside: <Result>(_: unknown, run: () => Promise<Result>) => run(),
-    leaveSlot() {},
+    beginChecks() {},
     loads() {},
     proved: () => void told.push("the time limit ends"),
     stalled: (note?: string) => void told.push(note),

@@ -47,6 +47,8 @@ export interface Workspace {
   /** The directory's current size in bytes, excluding inputs. `peak` is the highest value so far. */
   written: number;
   peak: number;
+  /** How much the attempt's command may write, if it has a command. */
+  bytes_max?: number;
   has_begun?: true;
   /** Set if the attempt writes its witness before it begins. */
   has_witness?: true;
@@ -77,7 +79,7 @@ export class Workspaces {
       if (own.has_begun) await measure(own).then(() => this.#record(own, own.peak));
       return result;
     } catch (error) {
-      if (own.has_begun) await this.#recordFailure(own, error);
+      if (own.has_begun || own.has_witness) await this.#recordFailure(own, error);
       throw error;
     } finally {
       own.state = "leaving";
@@ -143,17 +145,59 @@ export class Workspaces {
   reserved(workspaces: readonly Workspace[]): number {
     let [running, next] = [0, 0];
     for (const one of workspaces) {
-      if (one.state === "proving") running += Math.max(0, this.#expected(one) - one.written);
-      if (one.state === "fetching") next = Math.max(next, this.#expected(one));
+      if (one.state === "proving") running += remaining(one, this.#expected(one));
+      if (one.state === "fetching") next = Math.max(next, remaining(one, this.#expected(one)));
     }
     return running + next;
   }
 
-  /** Whether the disk has room for everything that the running and prefetched attempts are expected to write. */
-  async fitsAll(): Promise<boolean> {
-    const open = [...this.#all].filter(({ state }) => state === "fetching" || state === "proving");
-    const bytes = open.reduce((sum, one) => sum + Math.max(0, this.#expected(one) - one.written), 0);
-    return (await this.#measureFree()) >= bytes;
+  /**
+   * Waits until an attempt may write its witness without taking space from another.
+   *
+   * @param isNext Returns whether a slot is free for the attempt. Otherwise the witness is written ahead.
+   */
+  async beginWitness(
+    own: Workspace,
+    signal: AbortSignal,
+    isNext: () => boolean,
+    onWait: () => void,
+  ): Promise<void> {
+    for (;;) {
+      const free = await this.#measureFree();
+      signal.throwIfAborted();
+      if (isNext() ? this.#mayWriteNext(own, free) : this.#fitsAll(free)) break;
+      onWait();
+      await sleep(WAIT_MS, undefined, { signal });
+    }
+    own.has_witness = true;
+    await this.#ensureSpace(this.#expected(own), this.#lastFree.bytes, []);
+  }
+
+  /**
+   * Whether `free` covers everything that the running and prefetched attempts are expected to write. Until a
+   * circuit's first proof has ended, we only know its command's limit.
+   */
+  #fitsAll(free: number): boolean {
+    let bytes = 0;
+    for (const one of this.#all) {
+      if (one.state !== "fetching" && one.state !== "proving") continue;
+      const isKnown = this.#recent.has(one.occupant?.circuit ?? "");
+      bytes += remaining(one, isKnown ? this.#expected(one) : (one.bytes_max ?? 0));
+    }
+    return free >= bytes;
+  }
+
+  /** Whether an attempt fits beside those that have started to write, or has nothing left to wait for. */
+  #mayWriteNext(own: Workspace, free: number): boolean {
+    const hasStarted = (one: Workspace) => one.state !== "fetching" || one.has_witness;
+    let bytes = this.#expected(own);
+    for (const one of this.#all) {
+      if (one.state === "proving") bytes += remaining(one, this.#expected(one));
+      // A circuit's first witness can have any size.
+      else if (one.state === "fetching" && one.has_witness)
+        bytes += remaining(one, this.#expected(one) || (one.bytes_max ?? 0));
+    }
+    return free >= bytes || !(this.ahead(own).some(hasStarted) || this.evict(own));
   }
 
   async #measureFree(): Promise<number> {
@@ -205,8 +249,11 @@ export class Workspaces {
     return (await evictToFit(this.#directory, need).catch(() => undefined)) === undefined;
   }
 
+  /** Returns the most that a recent or a current attempt of the same circuit has written. */
   #expected({ occupant }: Workspace): number {
-    return Math.max(0, ...(this.#recent.get(occupant?.circuit ?? "") ?? []));
+    if (occupant === undefined) return 0;
+    const current = [...this.#all].filter((one) => one.occupant?.circuit === occupant.circuit);
+    return Math.max(0, ...(this.#recent.get(occupant.circuit) ?? []), ...current.map(({ peak }) => peak));
   }
 
   /**
@@ -230,7 +277,10 @@ export class Workspaces {
   }
 }
 
-async function measure(own: Workspace): Promise<void> {
+const remaining = ({ written }: Workspace, expected: number): number => Math.max(0, expected - written);
+
+/** Updates a workspace's `written` and `peak`. */
+export async function measure(own: Workspace): Promise<void> {
   own.written = Math.max(0, (await bytesIn(own.directory)) - own.input_bytes);
   own.peak = Math.max(own.peak, own.written);
 }

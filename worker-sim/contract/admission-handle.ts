@@ -2,8 +2,8 @@ import type { Workspaces } from "../artifacts/workspaces.ts";
 
 /** Work that a job does before or after its proof, without a slot. */
 export interface SideWork {
-  /** A `witness` command, a `check` command, or a job for a proving thread. */
-  readonly kind: "witness" | "check" | "thread";
+  /** A `witness` command, or a job for a proving thread. */
+  readonly kind: "witness" | "thread";
   /** How many of the worker's jobs may do this kind of work at once. */
   readonly concurrency: number;
   /** The memory that it needs in the pool's process. */
@@ -12,7 +12,7 @@ export interface SideWork {
 
 /**
  * Lets a prover control when its job is admitted, so that the job doesn't occupy one of the pool's slots
- * while it downloads files, calculates its witness or checks its result.
+ * while it downloads files or calculates its witness.
  */
 export interface AdmissionHandle {
   /**
@@ -22,7 +22,7 @@ export interface AdmissionHandle {
   worksIn(directory: string, workspaces: Workspaces): void;
   /**
    * Waits until the pool's limits allow the work, and calls `run`. Use it either between the downloads and
-   * `slot`, or after `leaveSlot`.
+   * `slot`, or after `beginChecks`.
    */
   aside<Result>(work: SideWork, run: () => Promise<Result>): Promise<Result>;
   /** Waits until the pool has a slot for the proof. Call it once the proof's inputs are ready. */
@@ -37,10 +37,11 @@ export interface AdmissionHandle {
   /** Extends the time limit to allow for loading a key. Use it if that need arises only after `begin`. */
   loads(loadAllowanceMs: number): void;
   /**
-   * Passes the slot to the next job and stops the cluster's clock, because only checks remain. The job counts
-   * toward `MAX_PROOFS` until `end`.
+   * Stops the cluster's clock, because only checks remain. The job counts toward `MAX_PROOFS` until `end`.
+   *
+   * @param keepsSlot If false, the slot passes to the next job.
    */
-  leaveSlot(): void;
+  beginChecks(keepsSlot: boolean): void;
   /** Releases the slot early. Otherwise, the pool releases it after the prover has cleaned up. */
   end(): void;
   /**

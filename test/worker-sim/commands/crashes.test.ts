@@ -19,8 +19,8 @@ const faultOf = (prover: CommandProver, taskId: string, more = {}) =>
     ({ fault }: ProverError) => fault,
   );
 
-async function proveAccepted(prover: CommandProver) {
-  const proved = await prover.prove(mulTask());
+async function proveAccepted(prover: CommandProver, circuit = "mul") {
+  const proved = await prover.prove({ ...mulTask(), circuit });
   await proved.onVerdict?.(true);
   return proved;
 }
@@ -45,6 +45,18 @@ describe("after a witness from the wasm", () => {
     await proveAccepted(prover);
     expect(await faultOf(prover, "bad")).toBe("task");
     expect(await faultOf(prover, "bad")).toBe("machine");
+  });
+
+  test("another circuit's proofs show that a GPU works, once it has proved the crashing circuit too", async () => {
+    const prover = serve({ ...command(CRASHES_ON_BAD), gpus: [gpu()] });
+    expect(await faultOf(prover, "bad")).toBe("machine");
+    await proveAccepted(prover, "other");
+    expect(await faultOf(prover, "bad")).toBe("machine");
+    await proveAccepted(prover);
+    expect(await faultOf(prover, "bad-2")).toBe("machine");
+    expect(await faultOf(prover, "bad-2")).toBe("machine");
+    await proveAccepted(prover, "other");
+    expect(await faultOf(prover, "bad-2")).toBe("task");
   });
 
   test.each([

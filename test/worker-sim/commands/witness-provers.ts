@@ -58,11 +58,12 @@ export function witnessProvers() {
   function serve(entry: Pick<Command, "run"> & Partial<Command>, options: ServeOptions = {}) {
     const { wasm = "mul", code, system = "groth16", built_in } = options;
     const threads = built_in ? createProver({ threads: 1, cache, built_in }) : shared;
-    const group = { name: "mul", commands: { mul: { grace_s: 1, disk_gb: 1, ...entry } } };
+    const command = { grace_s: 1, disk_gb: 1, ...entry };
+    const group = { name: "mul", commands: { mul: command, other: command } };
     const prover = createCommandProver({ group, cache, threads, env: process.env });
     provers.push(prover, ...(built_in ? [threads] : []));
-    prover.add({
-      source: "registered",
+    const circuit = {
+      source: "registered" as const,
       name: "mul",
       vk_hash: "",
       system,
@@ -71,7 +72,8 @@ export function witnessProvers() {
         wasm: artifact(`${wasm}.wasm`, code),
         zkey: artifact(`mul.${system === "external" ? "groth16" : system}.zkey`),
       },
-    });
+    };
+    for (const name of ["mul", "other"]) prover.add({ ...circuit, name });
     return Object.assign(prover, { threads });
   }
   return { root, serve };

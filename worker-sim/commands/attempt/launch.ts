@@ -52,7 +52,7 @@ export function oneShotOf(...[context, attempt, ...rest]: Parameters<typeof laun
 }
 
 /**
- * Like `oneShotOf`, for a `witness` or `check` command. Only a slot holds a GPU's lock, so if the entry lists
+ * Like `oneShotOf`, for a `witness` or `check` command. Only a proof holds a GPU's lock, so if the entry lists
  * GPUs, we hide all GPUs from such a command. Otherwise it could use one while another pool proves on it.
  */
 export function outsideSlot(
