@@ -5,7 +5,7 @@
 
 import { hash, randomBytes } from "node:crypto";
 import { once } from "node:events";
-import { chmod, mkdir, open, readdir, rm, stat } from "node:fs/promises";
+import { access, chmod, constants, mkdir, open, readdir, rm, stat } from "node:fs/promises";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { dirname, join } from "node:path";
@@ -121,6 +121,7 @@ async function handleRequest(
       await deleteObjects(directory, (await json(request)) as readonly string[]);
       break;
     case "room":
+      await access(scratchDirectory(directory), constants.W_OK);
       space.require(Number(query.get("bytes")), forResults);
       break;
     default:

@@ -53,7 +53,7 @@ export function failingTransfers(records: readonly TransferRecord[]): readonly s
 }
 
 /**
- * Renders `troika_file_store_up`. A host's router does so, because it also probes the bucket. On Cloudflare a
+ * Renders `troika_file_store_up`. A host's router does so, because it also probes the store. On Cloudflare a
  * replica does, because no single router sees all transfers.
  * @param isUp Undefined if that isn't known, or if there is no store.
  */
@@ -61,7 +61,7 @@ export function storeUpMetric(node: string, isUp: boolean | undefined): string {
   return family(
     "troika_file_store_up",
     "gauge",
-    "0 while uploads or reads keep failing, or a host can't use its bucket. Otherwise 1.",
+    "0 while uploads or reads keep failing, or a host can't use its store. Otherwise 1.",
     isUp === undefined ? [] : [[Number(isUp), { node }]],
   );
 }

@@ -7,7 +7,7 @@ import type { Configuration } from "../config/configuration.ts";
 import { LazyTimer } from "../runtime/lazy-timer.ts";
 import { fileStoreOf } from "./index.ts";
 import { reasonOf } from "./requests.ts";
-import type { FileStore } from "./store.ts";
+import { type FileStore, StoreFull } from "./store.ts";
 
 /** A probe's ID, or null if the requesting host has no bucket. */
 export type Probe = string | null;
@@ -169,6 +169,20 @@ export async function compareStores(
         .then(() => SAME),
     );
   return { outages, differences };
+}
+
+/**
+ * Tests the disk store of the host `own`, if it has one. This writes no probe, because that could wait for a long
+ * time behind the uploads on a slow disk. A full disk isn't an outage.
+ */
+export async function diskOutages(settings: Settings, own: string): Promise<readonly string[]> {
+  const testing = fileStoreOf(settings)
+    ?.requireRoom?.(0)
+    .catch((error: unknown) => {
+      if (!(error instanceof StoreFull)) throw error;
+    });
+  const found = testing && (await withTimeout(testing.then(() => SAME)));
+  return found?.type === "fails" ? [`${own} cannot use its disk store (${found.error})`] : [];
 }
 
 export function withRemedy(clauses: readonly string[]): string | undefined {

@@ -109,3 +109,55 @@ test("a tenant is told that it can't see everything, even while no replica respo
     findings: [{ code: "no-quorum" }, { code: "replica-down" }, { code: "partial-view", urgent: true }],
   });
 });
+
+test.each(["shared", "separate"])("a limited token's findings with %s tenants", async (tenants) => {
+  const [operator, prover] = ["o".repeat(64), "p".repeat(64)];
+  const entries = [
+    tokenEntryOf(VIEWER, "viewer", ["factors*"]),
+    tokenEntryOf(prover, "prover", ["factors*"]),
+  ];
+  const tokens = JSON.stringify([...entries, tokenEntryOf(operator, "operator")]);
+  const cluster = await startCluster({
+    variables: { ...LONG_LEASES, TROIKA_TOKENS: tokens, TENANTS: tenants, REPLICAS: "1" },
+  });
+  onTestFinished(() => cluster.stop());
+  await ready(cluster);
+  const as = (token: string) => createClient({ url: cluster.url, token });
+  const client = as(operator);
+  for (const family of ["factors", "secret"]) {
+    for (const name of [`${family}-failing`, `${family}-crashing`]) {
+      await client.circuits.put(name, { system: "external" });
+      const worker = { worker_id: `secret-pool-${name}`, boot_id: "boot" };
+      const circuits = [await client.circuits.get(name)];
+      await client.workers.register({
+        ...worker,
+        max_concurrent_tasks: 3,
+        circuits,
+        capabilities: ["files"],
+      });
+      for (const n of [1, 2, 3]) await client.tasks.submit(name, { input: { n } });
+      const retryable = name.endsWith("crashing");
+      const failure = { error_code: retryable ? "crash" : "wasm-mismatch", message: "secret", retryable };
+      for (const { lease_id } of await client.workers.pull(worker.worker_id, { ...worker, max: 3, wait: 10 }))
+        await client.workers.fail(lease_id, { ...worker, ...failure });
+    }
+    await client.circuits.put(`${family}-paused`, { system: "external" });
+    await client.circuits.pause(`${family}-paused`);
+  }
+
+  const overview = await as(VIEWER).overview();
+  const ofCircuits = overview.findings.filter(({ subject }) => subject !== "cluster");
+  const visible = [
+    { code: "workers-broken", subject: "factors-crashing", urgent: true },
+    { code: "circuit-failing", subject: "factors-failing", urgent: true },
+    { code: "circuit-paused", subject: "factors-paused", urgent: false },
+  ];
+  expect.soft(ofCircuits).toMatchObject(tenants === "shared" ? visible : []);
+  expect
+    .soft(overview.findings.find(({ code }) => code === "partial-view")?.details)
+    .toEqual([
+      `Use ${tenants === "shared" ? "a token that isn't limited to circuits" : "an operator's token"}.`,
+    ]);
+  for (const seen of [overview, await as(prover).overview()])
+    expect(JSON.stringify(seen)).not.toContain("secret");
+});

@@ -1,7 +1,12 @@
 /** Tests how a router probes its bucket, and how long it caches the result. */
+import { mkdirSync, mkdtempSync, renameSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
+import { serveDiskStore } from "../../cli/disk-store/server.ts";
 import { parseConfiguration } from "../../src/config/configuration.ts";
 import { compareStores, findProbe } from "../../src/files/same-store.ts";
+import { storeMetrics } from "../../src/router/health/differing-stores.ts";
 import { readOverview } from "../../src/router/health/overview.ts";
 import { startMemoryBucket } from "../support/memory-bucket.ts";
 
@@ -33,6 +38,35 @@ test("the overview reports a bucket outage within two minutes", async () => {
   expect([await read(), await read(), tests.length]).toEqual([undefined, undefined, 2]);
   await Promise.all(tests);
   expect(await read()).toContain("coordinator-1 cannot use its bucket");
+});
+
+test("a disk store's missing directory is urgent before any upload, and until it is back", async () => {
+  const root = mkdtempSync(join(tmpdir(), "troika-probed-"));
+  onTestFinished(() => rmSync(root, { recursive: true }));
+  const directory = join(root, "store");
+  mkdirSync(directory);
+  const disk = await serveDiskStore(directory, 0);
+  onTestFinished(() => disk.close());
+  onTestFinished(() => void vi.useRealTimers());
+  const configuration = { ...parseConfiguration(disk.variables), hosts: { own: "coordinator-1" } };
+  const tests: Promise<unknown>[] = [];
+  const cluster = { names: [], reports: async () => [], keepAlive: tests.push.bind(tests) };
+  const context = { configuration, cluster, role: "viewer" } as never;
+  async function after(ms: number) {
+    vi.setSystemTime(Date.now() + ms);
+    await Promise.all([readOverview(context), storeMetrics(context)]);
+    await Promise.all(tests);
+    const { findings } = await readOverview(context);
+    const up = /^troika_file_store_up\S* (\d)$/m.exec(await storeMetrics(context))?.[1];
+    return { up, found: findings.filter(({ code }) => code === "file-store-failing") };
+  }
+  expect(await after(0)).toEqual({ up: "1", found: [] });
+  renameSync(directory, `${directory}.away`);
+  const details = [expect.stringMatching(/^coordinator-1 cannot use its disk store \(.*no such file/)];
+  for (const ms of [60_000, 3_600_000])
+    expect(await after(ms)).toMatchObject({ up: "0", found: [{ urgent: true, details }] });
+  renameSync(`${directory}.away`, directory);
+  expect(await after(6_000)).toEqual({ up: "1", found: [] });
 });
 
 test.each([

@@ -1,20 +1,29 @@
 /** Tests what the state machine remembers in order to blame the right party for failed tasks. */
-import { expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 import { isFlagged } from "../../src/api/failing-worker.ts";
 import { renderWorker } from "../../src/api/render.ts";
 import { WorkerLiveness } from "../../src/replica/leader/worker-liveness.ts";
+import { createStateMachine } from "../../src/state-machine/index.ts";
 import { RULE } from "../../src/state-machine/rules.ts";
 import { Machine, START } from "./machine.ts";
 
-function rejectInputs(machine: Machine, count: number): void {
-  for (let nth = 0; nth < count; nth++) {
-    machine.submit({ task_id: `bad-${nth}` });
-    failNext(machine, "invalid-input");
-  }
+const HOUR_MS = 3_600_000;
+
+/** Submits tasks and fails them with a final error, one at a time. Returns their IDs. */
+function rejectInputs(machine: Machine, count: number, code = "invalid-input", workerId = "w"): string[] {
+  return Array.from({ length: count }, () => {
+    const taskId = `bad-${machine.log.length}`;
+    machine.submit({ task_id: taskId });
+    failNext(machine, code, workerId);
+    return taskId;
+  });
 }
 
-function withCircuit(): Machine {
+const failing = (machine: Machine) => machine.coordinator.failingCircuits(machine.time);
+
+function withCircuit(rules?: number): Machine {
   const machine = new Machine();
+  machine.v = rules ?? machine.v;
   machine.apply({
     type: "put-circuit",
     circuit: { name: "merkle", vk_hash: "hash", digest: "digest" },
@@ -23,10 +32,10 @@ function withCircuit(): Machine {
   return machine;
 }
 
-function failNext(machine: Machine, code: string): void {
-  const [leaseId = ""] = machine.grant("w", 1);
+function failNext(machine: Machine, code: string, workerId = "w"): void {
+  const [leaseId = ""] = machine.grant(workerId, 1);
   const failure = { error_code: code, message: "no", retryable: false };
-  machine.apply({ type: "fail-lease", lease_id: leaseId, worker_id: "w", ...failure });
+  machine.apply({ type: "fail-lease", lease_id: leaseId, worker_id: workerId, ...failure });
 }
 
 function proveAndDelete(machine: Machine, taskId: string): void {
@@ -78,8 +87,101 @@ test("a circuit whose only proof loaded a key days ago isn't blamed for bad inpu
   for (const command of "propose" in response ? response.propose : []) machine.apply(command);
   machine.complete(leaseId, "w");
   machine.pass(3 * 86_400_000);
-  rejectInputs(machine, 25);
+  rejectInputs(machine, 19);
   expect(machine.coordinator.failingCircuits(machine.time)).toEqual([]);
+});
+
+describe("a circuit that has been proved", () => {
+  function proved(rules?: number): Machine {
+    const machine = withCircuit(rules);
+    machine.register("w");
+    proveAndDelete(machine, "trial");
+    return machine;
+  }
+
+  test("is failing from its twentieth failure in a row until its next proof", () => {
+    const machine = proved();
+    rejectInputs(machine, 19);
+    expect(failing(machine)).toEqual([]);
+    rejectInputs(machine, 1);
+    expect(failing(machine)).toEqual(["merkle"]);
+    proveAndDelete(machine, "fixed");
+    rejectInputs(machine, 19);
+    expect(failing(machine)).toEqual([]);
+  });
+
+  test("is judged only by the last day", () => {
+    const machine = proved();
+    rejectInputs(machine, 5);
+    machine.pass(23 * HOUR_MS);
+    rejectInputs(machine, 15);
+    expect(failing(machine)).toEqual(["merkle"]);
+    machine.pass(HOUR_MS);
+    expect(failing(machine)).toEqual([]);
+  });
+
+  test("isn't blamed for ten bad inputs, however often they are retried", () => {
+    const machine = proved();
+    const taskIds = rejectInputs(machine, 10);
+    for (const taskId of [...taskIds, ...taskIds]) {
+      machine.apply({ type: "retry-task", task_id: taskId });
+      failNext(machine, "invalid-input");
+    }
+    expect(failing(machine)).toEqual([]);
+  });
+
+  test("isn't blamed for steps that failed with their parent", () => {
+    const machine = proved();
+    machine.submit({ task_id: "parent" });
+    for (let nth = 0; nth < 30; nth++) machine.submit({ task_id: `step-${nth}`, after: { input: "parent" } });
+    failNext(machine, "invalid-input");
+    machine.pass(1_000);
+    expect(machine.tasks().filter(({ status }) => status === "failed")).toHaveLength(31);
+    expect(failing(machine)).toEqual([]);
+  });
+
+  test.each(["exit-65", "invalid-input"])("isn't blamed for one machine's %s during a long proof", (code) => {
+    const machine = proved();
+    machine.register("broken");
+    rejectInputs(machine, 1);
+    machine.submit({ task_id: "long" });
+    machine.grant("w", 1);
+    rejectInputs(machine, 40, code, "broken");
+    expect(failing(machine)).toEqual([]);
+  });
+
+  test("is blamed for invalid inputs beside an idle worker, but for other errors only once two workers have them", () => {
+    const machine = proved();
+    machine.register("other");
+    rejectInputs(machine, 20, "exit-65");
+    expect(failing(machine)).toEqual([]);
+    expect(machine.coordinator.brokenWorkers(machine.time)).toMatchObject([{ worker_id: "w" }]);
+    rejectInputs(machine, 1, "exit-65", "other");
+    expect(failing(machine)).toEqual(["merkle"]);
+    rejectInputs(machine, 20);
+    expect(failing(machine)).toEqual(["merkle"]);
+  });
+
+  test("is still failing after a restart", () => {
+    const machine = proved();
+    rejectInputs(machine, 20);
+    machine.coordinator.takeChanges();
+    expect(createStateMachine({ records: machine.records }).failingCircuits(machine.time)).toEqual([
+      "merkle",
+    ]);
+  });
+
+  test("is reported before an upgrade is finalized, without changing what the replicas store", () => {
+    const machine = proved(RULE.storesFailedRuns - 1);
+    rejectInputs(machine, 20);
+    expect(failing(machine)).toEqual(["merkle"]);
+    for (const rules of [machine.v, RULE.storesFailedRuns]) {
+      machine.v = rules;
+      machine.register("w");
+      machine.coordinator.takeChanges();
+      expect(machine.records.get("meta", "meta")).not.toHaveProperty("failed_runs");
+    }
+  });
 });
 
 test.each([

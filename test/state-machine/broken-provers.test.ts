@@ -61,6 +61,31 @@ describe("a circuit's estimated finish time", () => {
   });
 });
 
+test("a circuit's workers are broken once each has failed three of its tasks, whatever else they prove", () => {
+  const fleet = new Fleet();
+  const pools = ["a", "b"];
+  for (const pool of pools) fleet.register(pool, { slots: 1, circuits: ["merkle", "range"] });
+  /** Runs one attempt at a new task, and then cancels it, so that the next grant is for the next task. */
+  function attempt(pool: string, circuit: string, end: "proof" | "failure"): void {
+    const taskId = `t${fleet.log.length}`;
+    fleet.add(1, circuit).work(pool, 1, end).apply({ type: "cancel-task", task_id: taskId });
+  }
+  function broken() {
+    const taskId = `t${fleet.log.length}`;
+    const found = fleet.add(1, "range").workload("range")?.broken;
+    fleet.apply({ type: "cancel-task", task_id: taskId });
+    return found;
+  }
+  for (const pool of ["a", "a", "a", "a", "b", "b", "b"]) {
+    expect(broken()).toBeUndefined();
+    attempt(pool, "range", "failure");
+    attempt(pool, "merkle", "proof");
+  }
+  expect(broken()).toEqual({ worker_id: "a", error: "prover: out of memory" });
+  attempt("b", "range", "proof");
+  expect(broken()).toBeUndefined();
+});
+
 test("ten consecutive non-retryable errors flag a worker until its next proof, but don't pause it", () => {
   const fleet = fleetOf("gpu").work("gpu", 9, "final error");
   const flags = () => [fleet.coordinator.failingWorkers, fleet.worker("gpu")?.failing];

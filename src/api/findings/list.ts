@@ -58,7 +58,8 @@ const failingCircuits: Rule = ({ failing_circuits = [] }) =>
       "circuit-failing",
       circuit,
       `Every recent ${circuit} task has failed`,
-      "Check that the circuit's files match each other and its inputs.",
+      "Check that the circuit's files match each other, its inputs and its prover.",
+      "This ends with its next proof, after a day without failures, or when you retire it.",
     ),
   );
 
@@ -82,16 +83,17 @@ const lostPools: Rule = ({ fleet }) => {
 };
 
 /** These are urgent, so that a monitor with the wrong token or address doesn't take a short list for good news. */
-const partialView: Rule = (facts) => {
+function partialView(facts: OverviewFacts, isTenant: boolean): readonly Finding[] {
   const ofToken = "This token can't see all tasks, so it can't tell whether any are stuck";
+  const remedy = isTenant ? "Use an operator's token." : "Use a token that isn't limited to circuits.";
   const ofAddress = "This address shows only one replica's view, so it can't tell whether there is a quorum";
   return [
-    ...(facts.sees_all ? [] : [urgent("partial-view", CLUSTER, ofToken, "Use an operator's token.")]),
+    ...(facts.sees_all ? [] : [urgent("partial-view", CLUSTER, ofToken, remedy)]),
     ...(availabilityOf(facts).state === "unknown"
       ? [urgent("partial-view", CLUSTER, ofAddress, "Use the cluster's address.")]
       : []),
   ];
-};
+}
 
 /** Leaves out the warnings about an absent replica, which has its own entry. */
 function withoutRepeats(warnings: readonly Finding[], { replicas }: OverviewFacts): readonly Finding[] {
@@ -107,8 +109,9 @@ function withoutRepeats(warnings: readonly Finding[], { replicas }: OverviewFact
  *
  * @param facts Its `refusals` must not include the outage of the file store, which has its own entry.
  * @param warnings The findings that the replicas and hosts report about themselves.
+ * @param isTenant Whether the token belongs to a separate tenant.
  */
-export function findingsOf(facts: OverviewFacts, warnings: readonly Finding[]): Finding[] {
+export function findingsOf(facts: OverviewFacts, warnings: readonly Finding[], isTenant = false): Finding[] {
   const rules: readonly Rule[] = [
     availability,
     releaseMix,
@@ -120,7 +123,7 @@ export function findingsOf(facts: OverviewFacts, warnings: readonly Finding[]): 
     () => withoutRepeats(warnings, facts),
     failingWorkers,
     lostPools,
-    partialView,
+    () => partialView(facts, isTenant),
   ];
   return rules.flatMap((rule) => rule(facts)).sort((one, other) => Number(other.urgent) - Number(one.urgent));
 }

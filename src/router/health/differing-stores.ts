@@ -7,7 +7,7 @@ import type { Configuration } from "../../config/configuration.ts";
 import type { Role } from "../../config/tokens.ts";
 import { failingTransfers, storeUpMetric } from "../../files/health.ts";
 import { fileStoreOf } from "../../files/index.ts";
-import { compareStores, FINDING_MS, withRemedy } from "../../files/same-store.ts";
+import { compareStores, diskOutages, FINDING_MS, withRemedy } from "../../files/same-store.ts";
 import { sleep } from "../../runtime/timers.ts";
 import type { Reported } from "../cluster-client/cluster-client.ts";
 import type { RequestContext } from "../route.ts";
@@ -38,7 +38,7 @@ const POOL_MS = 3_600_000;
 
 interface Stores {
   readonly refusals: readonly string[];
-  /** Which hosts cannot use their bucket, and why. */
+  /** Which hosts cannot use their store, and why. */
   readonly error: string | undefined;
   /**
    * True if some host definitely uses a different store, as opposed to having trouble reaching the shared
@@ -72,7 +72,7 @@ async function compare({ configuration, cluster }: Context, own: string, others:
     if (finding === undefined) unresponsive.push(name);
     return finding;
   });
-  const error = outages.join(", and ") || undefined;
+  const error = [...(await diskOutages(configuration, own)), ...outages].join(", and ") || undefined;
   const unknown =
     unresponsive.length === 0 ? undefined : `${unresponsive.join(" and ")} did not confirm that in time`;
   const difference = withRemedy(differences) ?? (error === undefined ? unknown : undefined);

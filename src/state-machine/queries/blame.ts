@@ -2,106 +2,52 @@
  * Tells a broken circuit and bad inputs from a broken machine, so that operators are sent to the right one. This
  * affects only what the cluster reports, and not how it schedules tasks.
  */
-import { isFullRecord } from "../record-store.ts";
 import {
   blamedBy,
   consecutiveFailures,
   FAILING_THRESHOLD,
+  type FailedRun,
   type Instant,
   isFailing,
   type OtherCause,
   type WorkerRecord,
 } from "../records.ts";
 import { MISMATCH_DEFERRED } from "../rejections.ts";
+import { RUN_TASKS_MAX } from "../state/failed-runs.ts";
 import type { State } from "../state/state.ts";
-import { COUNTED, SCALES } from "../state/work-history.ts";
-import { candidates } from "./task-search.ts";
 
 /** How long a circuit's failures count. */
-const WINDOW_HOURS = 24;
-/** How many of a circuit's newest finished tasks we read to find a mismatch. */
-const TASKS_READ_MAX = 20;
-
-/** The last result, and the counters for which it holds. This saves reading the history and the tasks. */
-const known = new WeakMap<State, { readonly key: string; readonly failing: readonly string[] }>();
-
-type Totals = (circuit: string, from: number, to?: number) => number;
-
-/** Returns a function that adds up a range of a circuit's counts over the last `hours`. */
-function totalsOver(state: State, hour: number, hours: number): Totals {
-  const steps = [...state.history.steps("hour", hour - hours, hour)];
-  const byCircuit = Map.groupBy(
-    steps.flatMap(({ circuits }) => circuits),
-    ([circuit]) => circuit,
-  );
-  return (circuit, from, to = from + 1) =>
-    (byCircuit.get(circuit) ?? [])
-      .flatMap(([, counts]) => counts.slice(from, to))
-      .reduce((sum, count) => sum + count, 0);
-}
-
-/** Whether the history counts a proof in a later minute than `time`. It still counts tasks that were deleted. */
-function hasProofSince(state: State, circuit: string, time: Instant, hour: number): boolean {
-  const minute = Math.floor(time / SCALES.minute.step_ms);
-  const nextHour = Math.floor(time / SCALES.hour.step_ms) + 1;
-  const steps = [
-    ...state.history.steps("minute", minute + 1, nextHour * 60 - 1),
-    ...state.history.steps("hour", Math.max(nextHour, hour - SCALES.hour.kept + 1), hour),
-  ];
-  return steps.some(({ circuits }) =>
-    circuits.some(([name, counts]) => name === circuit && (counts[COUNTED.completed] ?? 0) > 0),
-  );
-}
-
-/** Returns whichever is newer among a circuit's latest tasks: a proof, or a mismatch of its files. */
-function latestEvidence(state: State, circuit: string, hour: number): "proof" | "mismatch" | undefined {
-  let read = 0;
-  for (const { task } of candidates(state, { circuit, statuses: ["completed", "failed"] })) {
-    if (task?.circuit === circuit && isFullRecord(task)) {
-      if (task.status === "completed") return "proof";
-      if (task.status === "failed" && blamedBy(task.error) === "circuit")
-        return hasProofSince(state, circuit, task.completed_at ?? state.now, hour) ? "proof" : "mismatch";
-    }
-    if (++read === TASKS_READ_MAX) break;
-  }
-  return undefined;
-}
-
-function isFailingCircuit(state: State, circuit: string, hour: number, today: Totals): boolean {
-  const failed = today(circuit, COUNTED.failed);
-  if (failed === 0) return false;
-  const evidence = latestEvidence(state, circuit, hour);
-  if (evidence !== undefined) return evidence === "mismatch";
-  if (today(circuit, COUNTED.completed) > 0) return false;
-  // The task with the mismatch may have been deleted.
-  for (const { last_final } of state.workers.all())
-    if (last_final?.circuit === circuit && last_final.blames === "circuit") return true;
-  // A pipeline's steps also fail when an earlier one does, so count no more tasks than workers have received.
-  const tried = today(circuit, COUNTED.waiting, COUNTED.proving);
-  if (Math.min(failed, tried) < FAILING_THRESHOLD || state.runMs(circuit) !== undefined) return false;
-  // `runMs` ignores the proofs that loaded a key, which may be all the proofs of a rarely used circuit.
-  return totalsOver(state, hour, SCALES.hour.kept - 1)(circuit, COUNTED.completed) === 0;
-}
+const WINDOW_MS = 24 * 3_600_000;
 
 /**
- * Lists the registered circuits whose files don't match, or whose tasks keep failing without any known proof.
- * After a circuit's first proof, we can't tell other failures from one user's bad inputs.
+ * Whether one worker has failed all of these tasks, while another may still prove the circuit. A broken machine
+ * can fail any number of tasks during one long proof. If the errors blame the inputs, we believe them unless such
+ * a proof is under way.
  */
+function isOneMachine(state: State, circuit: string, tasks: FailedRun["tasks"]): boolean {
+  const [suspect, ...others] = new Set(tasks.map(({ worker_id }) => worker_id));
+  if (others.length > 0) return false;
+  const blamesInputs = tasks.every(({ blames }) => blames === "input");
+  return Array.from(state.capacity.serving(circuit, "")).some(
+    ({ worker_id }) =>
+      worker_id !== suspect &&
+      (!blamesInputs || state.leasesOf(worker_id).some(({ task }) => task.circuit === circuit)),
+  );
+}
+
+/** Whether a registered circuit's files don't match, or too many of its tasks have failed since its last proof. */
+function isFailingCircuit(state: State, circuit: string, now: Instant): boolean {
+  const run = state.failedRuns.byCircuit.get(circuit);
+  const registered = run && state.circuits.get(circuit);
+  if (run === undefined || registered === undefined || registered.retired) return false;
+  const tasks = run.tasks.filter(({ at }) => now - at < WINDOW_MS);
+  if (tasks.some(({ blames }) => blames === "circuit")) return true;
+  const threshold = run.was_proved ? RUN_TASKS_MAX : FAILING_THRESHOLD;
+  return tasks.length >= threshold && !isOneMachine(state, circuit, tasks);
+}
+
 export function failingCircuits(state: State, now: Instant): readonly string[] {
-  const { failed, completed } = state.tasks.by_status;
-  if (failed === 0) return [];
-  const hour = Math.floor(now / SCALES.hour.step_ms);
-  // A proof can only shorten the list, so it doesn't outdate an empty one.
-  const keyOf = ({ length }: readonly string[]): string =>
-    `${hour} ${state.tasks.failed_changes} ${state.circuits.changes} ${length > 0 && completed}`;
-  const last = known.get(state);
-  if (last !== undefined && last.key === keyOf(last.failing)) return last.failing;
-  const names = state.circuits.all().flatMap(({ name, retired }) => (retired ? [] : name));
-  if (names.length === 0) return [];
-  const today = totalsOver(state, hour, WINDOW_HOURS);
-  const failing = names.filter((name) => isFailingCircuit(state, name, hour, today));
-  known.set(state, { key: keyOf(failing), failing });
-  return failing;
+  return [...state.failedRuns.byCircuit.keys()].filter((name) => isFailingCircuit(state, name, now)).sort();
 }
 
 /**
@@ -115,7 +61,7 @@ export function otherCause(state: State, worker: WorkerRecord, now: Instant): Ot
   const { circuit, blames } = last_final ?? { circuit: task?.circuit ?? "", blames: blamedBy(error) };
   if (blames === "circuit" || error?.startsWith(`${MISMATCH_DEFERRED}:`)) return "circuit";
   if (final_errors === undefined || failures >= FAILING_THRESHOLD || cause === "machine") return undefined;
-  return blames ?? (failingCircuits(state, now).includes(circuit) ? "circuit" : undefined);
+  return blames ?? (isFailingCircuit(state, circuit, now) ? "circuit" : undefined);
 }
 
 /** Lists the workers that are failing through their own fault and may still receive tasks, worst first. */

@@ -2,7 +2,7 @@
  * Estimates each circuit's workload: how many slots an autoscaler should provide, and how long the work will
  * take.
  */
-import { provedInARow } from "../apply/failures.ts";
+import { lastOfFullStreak, provedInARow } from "../apply/failures.ts";
 import { PARENTS_CAPABILITY } from "../graph-records.ts";
 import { slotUse } from "../pools.ts";
 import { consecutiveFailures, type Instant, isDoubted, isFailing, type WorkerRecord } from "../records.ts";
@@ -17,7 +17,7 @@ export interface Workload {
   readonly wanted_slots: number;
   /** How long the current workers need to finish the running and due tasks. Omitted if unknown. */
   readonly finish_ms?: number;
-  /** Set if all of the circuit's workers appear to be broken. Identifies the one with the most failures. */
+  /** Set if all of the circuit's workers appear to be broken. Identifies one of them. */
   readonly broken?: { readonly worker_id: string; readonly error?: string | undefined };
 }
 
@@ -54,7 +54,7 @@ export function workloads(state: State, now: Instant, targetMs: number): Readonl
     Array.from(tasksByCircuit(state, now), ([circuit, tasks]): [string, Workload] => {
       const usualMs = state.runMs(circuit);
       const wantedSlots = estimateWantedSlots(tasks, usualMs ?? targetMs, targetMs);
-      const broken = brokenWorker(state, circuit, now);
+      const broken = brokenWorker(state, circuit, now) ?? unableWorker(state, circuit);
       if (broken !== undefined) return [circuit, { wanted_slots: wantedSlots, broken }];
       const finishMs = estimateFinishMs(tasks, usualMs, workingSlots(state, circuit));
       return [circuit, { wanted_slots: wantedSlots, ...(finishMs !== undefined && { finish_ms: finishMs }) }];
@@ -90,6 +90,28 @@ function brokenWorker(state: State, circuit: string, now: Instant): Workload["br
   const isDeferred = failing.error?.startsWith(`${MISMATCH_DEFERRED}:`);
   if (!isDeferred && otherCause(state, worst, now) !== undefined) return undefined;
   return { worker_id: worst.worker_id, error: failing.error };
+}
+
+/**
+ * If every worker of a circuit has failed three of its tasks since that worker last proved one, returns the first.
+ * Unlike consecutive failures, this evidence survives the proofs of other circuits.
+ */
+function unableWorker(state: State, circuit: string): Workload["broken"] {
+  let first: { readonly worker_id: string; readonly sequence: number } | undefined;
+  for (const worker of state.capacity.serving(circuit, "")) {
+    const sequence = lastOfFullStreak(worker, circuit);
+    if (sequence === undefined) return undefined;
+    if (first === undefined || worker.worker_id < first.worker_id)
+      first = { worker_id: worker.worker_id, sequence };
+  }
+  if (first === undefined) return undefined;
+  const { worker_id, sequence } = first;
+  const [arrival] = state.arrivals(sequence - 1, 1);
+  const task = arrival?.sequence === sequence ? state.task(arrival.task_id) : undefined;
+  return {
+    worker_id,
+    error: task?.attempts.findLast((one) => one.worker_id === worker_id && one.error)?.error,
+  };
 }
 
 function workingSlots({ capacity }: State, circuit: string): number {

@@ -29,8 +29,6 @@ export class TaskIndex {
   /** Open tasks by their deadline. */
   readonly expiries = new Deadlines();
   readonly by_status: Record<TaskStatus, number>;
-  /** Grows whenever a task fails or is no longer failed. It differs between replicas, so only caches may use it. */
-  failed_changes = 0;
   /** The number of leased tasks per circuit. */
   readonly leased = new Tally();
   leased_statement_bytes = 0;
@@ -77,7 +75,6 @@ export class TaskIndex {
   changed(before: TaskRecord | undefined, after: OpenTask, now: Instant): void {
     if (before !== undefined) this.by_status[before.status]--;
     this.by_status[after.status]++;
-    if ((before?.status === "failed") !== (after.status === "failed")) this.failed_changes++;
     this.#count(before, after, now);
     this.input_bytes_max =
       this.#backlog.tasks === 0 ? 0 : Math.max(this.input_bytes_max, after.input_bytes ?? 0);

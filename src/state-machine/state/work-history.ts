@@ -261,6 +261,14 @@ export class WorkHistory {
       for (const step of steps) if (step.number >= first && step.number <= last) yield step;
   }
 
+  /** Whether any retained hour counts a proof of the circuit. */
+  hasProof(circuit: string, now: Instant): boolean {
+    const last = Math.floor(now / SCALES.hour.step_ms);
+    return Iterator.from(this.steps("hour", last - SCALES.hour.kept + 1, last)).some(({ circuits }) =>
+      circuits.some(([name, counts]) => name === circuit && (counts[COUNTED.completed] ?? 0) > 0),
+    );
+  }
+
   /** Yields all pages that are within the retention period at `now`. */
   *pages(now: Instant): Iterable<HistoryRecord> {
     for (const [name, { step_ms, kept }] of Object.entries(SCALES)) {

@@ -1,0 +1,38 @@
+/**
+ * Remembers the tasks of each circuit that have failed since its last proof, even if they are deleted.
+ * `queries/blame.ts` judges circuits by these runs, and no command depends on them.
+ */
+import { blamedBy, type FailedRun, type Instant, type MetaRecord, type TaskRecord } from "../records.ts";
+
+/** How many failed tasks a run keeps, which is as many as it takes to blame any circuit. */
+export const RUN_TASKS_MAX = 20;
+const CIRCUITS_MAX = 100;
+
+export class FailedRuns {
+  /** The circuit with the latest failure comes last. */
+  readonly byCircuit: Map<string, FailedRun>;
+  readonly #hasProof: (circuit: string) => boolean;
+
+  constructor(stored: MetaRecord["failed_runs"], hasProof: (circuit: string) => boolean) {
+    this.byCircuit = new Map(stored);
+    this.#hasProof = hasProof;
+  }
+
+  statusChanged(task: TaskRecord, now: Instant): void {
+    const { circuit, status, failed_parent, sequence, worker_id = "" } = task;
+    if (status === "completed") this.byCircuit.delete(circuit);
+    if (status !== "failed" || failed_parent !== undefined) return;
+    const { was_proved, tasks } = this.byCircuit.get(circuit) ?? {
+      was_proved: this.#hasProof(circuit),
+      tasks: [],
+    };
+    const blames = blamedBy(task.error);
+    // A task that fails again after a retry counts only once.
+    const others = tasks.filter((one) => one.sequence !== sequence);
+    const latest = [...others, { sequence, at: now, worker_id, ...(blames && { blames }) }];
+    this.byCircuit.delete(circuit);
+    this.byCircuit.set(circuit, { was_proved, tasks: latest.slice(-RUN_TASKS_MAX) });
+    const [oldest = ""] = this.byCircuit.keys();
+    if (this.byCircuit.size > CIRCUITS_MAX) this.byCircuit.delete(oldest);
+  }
+}
