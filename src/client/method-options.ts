@@ -72,6 +72,8 @@ const SIGNATURES: Signatures<Client> = {
     delete: [1, CALL],
     batch: [1, WRITE],
     bulk: [1, CALL],
+    erase: [1, CALL],
+    finished: [1, READ],
     proof: [1, { ...READ, file: ANY }],
     calldata: [1, READ],
     wait: [1, { ...READ, timeout_ms: ANY }],

@@ -9,9 +9,7 @@ export function checkTaskIds(ids: unknown): void {
 
 export function checkTaskId(id: unknown): void {
   if (typeof id !== "string")
-    throw new TypeError(
-      "waitMany received an ID that isn't a string; pass each task's task_id, and skip rejected batch items",
-    );
+    throw new TypeError("a task ID isn't a string; pass each task's task_id, and skip rejected batch items");
 }
 
 /**

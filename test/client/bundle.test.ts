@@ -20,8 +20,8 @@ test("the client bundles into a small browser script with only the decoder's lib
     metafile: true,
     logLevel: "silent",
   });
-  // These are loaded only to read a file, and to save one in Node.
-  const LAZY = /portable-hash|save-file/;
+  // These are loaded only to read a file, to save one in Node, and to erase a tag.
+  const LAZY = /portable-hash|save-file|erase/;
   const loaded = Object.values(metafile.outputs).filter(({ entryPoint }) => !LAZY.test(entryPoint ?? ""));
   const inputs = loaded.flatMap((output) => Object.keys(output.inputs));
   expect(inputs.filter((file) => /node_modules\/(?!@exodus\/bytes\/)/.test(file))).toEqual([]);

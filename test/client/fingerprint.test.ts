@@ -2,7 +2,14 @@
 import { createHash, createHmac } from "node:crypto";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { ExactNumber } from "../../src/client/index.ts";
-import { newIdentity, type SealedBody, type Sealing, seal, sealFile } from "../../src/client/sealed.ts";
+import {
+  fingerprint,
+  newIdentity,
+  type SealedBody,
+  type Sealing,
+  seal,
+  sealFile,
+} from "../../src/client/sealed.ts";
 import { startCluster, type TestCluster } from "../../testing/index.ts";
 import { exportOf } from "../backup/support.ts";
 
@@ -142,4 +149,20 @@ test("the fingerprint is an HMAC, and neither it nor a file's hash is stored", a
 test.each(["", SECRET.slice(1), null, 42])("the secret %j is rejected", async (secret) => {
   const sealing = { recipient: pools.recipient, duplicate_secret: secret as string };
   await expect(seal("job", { input: {} }, sealing)).rejects.toThrow("at least 32 random characters");
+});
+
+test("an input's fingerprint is the HMAC of its JSON with sorted keys, so applications can store it", async () => {
+  const json = '{"input":{"a":["1","2"],"b":{"x":12345678901234567890,"y":7}}}';
+  const input = { b: { y: 7, x: new ExactNumber("12345678901234567890") }, a: [1n, "2"] };
+  expect(await fingerprint(input, SECRET)).toBe(createHmac("sha256", SECRET).update(json).digest("hex"));
+});
+
+test("fingerprint refuses a weak secret, and blames an input that JSON would change", async () => {
+  for (const secret of [undefined, "short"])
+    await expect(fingerprint({}, secret as string)).rejects.toMatchObject({
+      kind: "usage",
+      message: expect.stringContaining("the fingerprint's secret must be"),
+    });
+  for (const input of [{ a: new Map([[1, 2]]) }, { a: Number.NaN }, { a: 2 ** 53 }, new Set([1])])
+    await expect(fingerprint(input, SECRET)).rejects.toMatchObject({ kind: "input" });
 });

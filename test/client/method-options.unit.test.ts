@@ -83,7 +83,7 @@ describe("an unknown option", () => {
   };
   const WITHOUT_OPTIONS = [
     ...["ClientError", "ExactNumber", "parseExactJson", "writeExactJson"],
-    ...["newIdentity", "parseIdentities"],
+    ...["fingerprint", "newIdentity", "parseIdentities"],
   ];
 
   test.for(Object.keys({ ...main, ...sealed }).filter((name) => !WITHOUT_OPTIONS.includes(name)))(

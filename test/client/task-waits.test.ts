@@ -122,3 +122,24 @@ test("a failed long poll is retried even if it ran for longer than retry_for_ms"
   const { url } = await scriptedServer(late, respondWith(200, { task_id: "t", status: "completed" }));
   expect((await createClient({ url, retry_for_ms: 250 }).tasks.wait(UNKNOWN)).status).toBe("completed");
 });
+
+test("finished returns each finished or missing task once, however many there are, and no open one", async () => {
+  const [cancelled, open] = [await submit(1_200), await submit(2)];
+  const tasks = cancelled.map((id) => ({ task_id: id, status: "pending" as const }));
+  for (const part of [tasks.slice(0, 400), tasks.slice(400, 800), tasks.slice(800)])
+    await client.tasks.bulk({ action: "cancel", filter: { tasks: part } });
+  const missing = ["malformed", ...Array.from({ length: WAITED_TASKS_MAX }, () => crypto.randomUUID())];
+  const repeated = cancelled.slice(0, 5).map((id) => id.toUpperCase());
+  const found = await client.tasks.finished([...open, ...missing, ...cancelled, ...repeated]);
+  expect(found.map(({ task_id, status }) => `${task_id} ${status}`).sort()).toEqual(
+    [...cancelled.map((id) => `${id} cancelled`), ...missing.map((id) => `${id} not-found`)].sort(),
+  );
+  expect(await client.tasks.finished(open)).toEqual([]);
+});
+
+test("finished reports an outage instead of waiting, and sends nothing for an empty list", async () => {
+  const fetch = () => Promise.reject(new Error("down"));
+  const { tasks } = createClient({ url: cluster.url, fetch, retry_for_ms: 0 });
+  await expect(tasks.finished([UNKNOWN])).rejects.toMatchObject({ kind: "outage" });
+  expect(await tasks.finished([])).toEqual([]);
+});

@@ -21,8 +21,8 @@ function sizeOf(names: readonly string[]): number {
 test("the initial page load is at most 76 KiB, and the verifier at most 48.4 KiB", () => {
   const first = ["page.html", "style.css", "main.js"].flatMap(withImports);
   const verifier = withImports("verify.js");
-  // The client loads these only to read or save a file, which the dashboard leaves to the browser.
-  const UNUSED = /^(portable-hash|save-file)-/;
+  // The client loads these only to read or save a file, or to erase a tag. The dashboard does none of that.
+  const UNUSED = /^(portable-hash|save-file|erase)-/;
   const views = Object.keys(files).filter(
     (name) => ![...first, ...verifier].includes(name) && !UNUSED.test(name),
   );
