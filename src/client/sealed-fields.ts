@@ -15,7 +15,7 @@ import {
 
 type Invalid = (field: string, message: string) => Error;
 
-/** Throws if a task with `sealed` has no envelope, or has a field that isn't an option. */
+/** Throws if a task with `sealed` has no envelope, a field that isn't an option, or a file's contents. */
 export function checkSealedFields(task: object, invalid: Invalid): void {
   if (typeof Object(task).sealed?.envelope !== "string")
     throw invalid("sealed", "sealed has no envelope; pass the result of seal() as the whole body");
@@ -24,6 +24,12 @@ export function checkSealedFields(task: object, invalid: Invalid): void {
       throw invalid(
         name,
         `a sealed task can't include the field ${name}, because it would be sent unencrypted`,
+      );
+  for (const [name, file] of Object.entries(Object(task).files ?? {}))
+    if (Object(file).file_id === undefined && Object(file).url === undefined)
+      throw invalid(
+        `files.${name}`,
+        `the file ${name} has no file_id or url; encrypt and upload it with sealFile()`,
       );
 }
 

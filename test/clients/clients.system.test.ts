@@ -5,6 +5,7 @@ import { dirname } from "node:path";
 import { armor, Decrypter, Encrypter, generateX25519Identity, identityToRecipient } from "age-encryption";
 import { describe, expect, type TestContext, test } from "vitest";
 import { OPTION_NAMES } from "../../src/api/task-options.ts";
+import { encryptText } from "../../src/client/age.ts";
 import { ExactNumber, type StoredFile } from "../../src/client/index.ts";
 import { eventually } from "../cluster/harness.ts";
 import type { DriverResponse } from "./driver.ts";
@@ -360,6 +361,43 @@ describe.skipIf(!hasToolchains)("the clients", () => {
         decrypter.addIdentity(own);
         const id = await submit({ sealed, files: { data: writeTempFile(file) } }, "echo");
         expect(await decrypter.decrypt(await result(id), "text")).toBe('{"n":7}the trace');
+      },
+    );
+
+    const sealedByHand = async () => {
+      const recipient = await identityToRecipient(poolKey);
+      return { recipient, envelope: await encryptText("{}", recipient) };
+    };
+
+    each(ALL, "a sealed task's unencrypted bytes are never sent", async ({ ask, relays }) => {
+      const request = { sealed: await sealedByHand() };
+      for (const plain of ["wtns and more than a header of private values", "age", ""]) {
+        const files = { witness: Buffer.from(plain).toString("hex") };
+        const { error } = await ask({ do: "submit_bytes", circuit: "idle", files, request });
+        expect(error?.message).toMatch(/file "?witness"? .*(binary age file|sealFile)/);
+      }
+      expect(relays.saw(/^(POST|PUT) /)).toEqual([]);
+    });
+
+    each(
+      OTHERS,
+      "nothing is sent if a sealed task's file isn't a binary age file",
+      async ({ ask, relays }) => {
+        const sealed = await sealedByHand();
+        const trace = writeTempFile(armor.decode(sealed.envelope));
+        for (const content of ["wtns and more than a header of private values", sealed.envelope, "age", ""]) {
+          const request = { sealed, files: { trace, witness: writeTempFile(content, "witness.age") } };
+          const requests = [{ sealed, files: { trace } }, request];
+          for (const action of [
+            { do: "submit", request },
+            { do: "batch", requests, as_list: true },
+            { do: "batch", requests: [request] },
+          ] as const) {
+            const { error } = await ask({ ...action, circuit: "idle" });
+            expect(error?.message).toMatch(/file "?witness"? isn't a binary age file/);
+          }
+        }
+        expect(relays.saw(/^(POST|PUT) /)).toEqual([]);
       },
     );
 

@@ -25,7 +25,8 @@ export type Operation = Action & {
 type Action =
   /** `submit_new` returns `{id, existed}`. */
   | { do: "submit" | "submit_new"; circuit: string; request: Request }
-  | { do: "batch"; circuit: string; requests: readonly Request[] }
+  /** Python passes an iterator, unless `as_list` is set. */
+  | { do: "batch"; circuit: string; requests: readonly Request[]; as_list?: boolean }
   /**
    * Submits one task for each amount, with the input `{id, amount}` in one object that it keeps changing.
    * It does so as eagerly as its language allows, and returns the task IDs.
@@ -56,7 +57,7 @@ type Action =
   | { do: "cancel" | "retry" | "delete"; id: string }
   /** The next three operations use in-memory files, encoded as hex. `read` returns a task's result. */
   | { do: "upload_bytes"; hex: string }
-  | { do: "submit_bytes"; circuit: string; files: Readonly<Record<string, string>> }
+  | { do: "submit_bytes"; circuit: string; files: Readonly<Record<string, string>>; request?: Request }
   | { do: "read"; id: string }
   /** Overrides the one-minute timeout after which a stalled transfer is retried. */
   | { do: "stall_after"; ms: number }

@@ -33,6 +33,7 @@ class Options(TypedDict, total=False):
             are named `part-000`, `part-001` and so on.
         expect: The public signals or program output that the proof must have.
         sealed: `{"recipient": …, "envelope": …}`, where the envelope is the input that you encrypted with age.
+            Paths and bytes in `files` must then be binary age files.
             Add `"fingerprint"` so that the cluster recognizes a task that you have sealed again.
         requires: The labels that a worker must have to receive the task.
         deadline: When the task expires.

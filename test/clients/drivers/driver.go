@@ -230,7 +230,7 @@ func run(ctx context.Context, client *troika.Client, op operation) (value any, e
 		for name, content := range op.Files {
 			files[name] = content
 		}
-		return client.Submit(ctx, op.Circuit, troika.Request{FileBytes: files})
+		return client.Submit(ctx, op.Circuit, troika.Request{FileBytes: files, Sealed: op.Request.Sealed})
 	case "wait_many":
 		return waitMany(ctx, client, op)
 	case "wait_each":

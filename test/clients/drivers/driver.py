@@ -12,7 +12,7 @@ import subprocess
 import sys
 import threading
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
 from typing import Any
@@ -71,6 +71,11 @@ def filters_of(op: dict[str, Any]) -> Any:
     return {"page_size" if name == "limit" else name: value for name, value in op["filter"].items()}
 
 
+def requests_of(op: dict[str, Any]) -> Iterable[troika.Request]:
+    requests = map(request_of, op["requests"])
+    return list(requests) if op.get("as_list") else requests
+
+
 def files_of(op: dict[str, Any]) -> dict[str, bytes]:
     return {name: bytes.fromhex(content) for name, content in op["files"].items()}
 
@@ -84,7 +89,7 @@ def run(client: troika.Client, op: dict[str, Any]) -> Any:
             return [task.id for task in client.batch(op["circuit"], reused_inputs(op))]
         case "batch":
             try:
-                return outcomes_of(client.batch(op["circuit"], map(request_of, op["requests"])))
+                return outcomes_of(client.batch(op["circuit"], requests_of(op)))
             except troika.BatchError as error:
                 return outcomes_of(error.results)
         case "wait":
@@ -128,7 +133,7 @@ def run(client: troika.Client, op: dict[str, Any]) -> Any:
         case "submit_upload":
             return client.submit(op["circuit"], files={"a": op["file"]}).id
         case "submit_bytes":
-            return client.submit(op["circuit"], files=files_of(op)).id
+            return client.submit(op["circuit"], files=files_of(op), **op.get("request", {})).id
         case "read":
             return client.task(op["id"]).wait().read().hex()
         case "calldata":
@@ -146,7 +151,7 @@ async def run_async(client: troika.AsyncClient, op: dict[str, Any]) -> Any:
             return [task.id for task in await client.batch(op["circuit"], reused_inputs(op))]
         case "batch":
             try:
-                return outcomes_of(await client.batch(op["circuit"], map(request_of, op["requests"])))
+                return outcomes_of(await client.batch(op["circuit"], requests_of(op)))
             except troika.BatchError as error:
                 return outcomes_of(error.results)
         case "wait":
@@ -189,7 +194,7 @@ async def run_async(client: troika.AsyncClient, op: dict[str, Any]) -> Any:
         case "submit_upload":
             return (await client.submit(op["circuit"], files={"a": op["file"]})).id
         case "submit_bytes":
-            return (await client.submit(op["circuit"], files=files_of(op))).id
+            return (await client.submit(op["circuit"], files=files_of(op), **op.get("request", {}))).id
         case "read":
             result = await client.task(op["id"]).wait()
             return (await result.read()).hex()

@@ -123,8 +123,8 @@ async fn run(client: Client, op: Value) -> Result<Value, Error> {
         }
         "submit_bytes" => {
             let files = op["files"].as_object().unwrap().iter();
-            let request =
-                files.fold(Request::default(), |request, (name, hex)| request.file_bytes(name, from_hex(hex)));
+            let request = op.get("request").map_or_else(Request::default, request_of);
+            let request = files.fold(request, |request, (name, hex)| request.file_bytes(name, from_hex(hex)));
             json!(client.submit(text(&op["circuit"]), request).await?)
         }
         "wait_many" => {

@@ -62,10 +62,13 @@ async function run(op: Operation): Promise<unknown> {
       return { id: task_id, existed: status === "cached" };
     }
     case "submit_bytes": {
-      const named: Record<string, StoredFile> = {};
+      const named: Record<string, object> = {};
+      // This client never uploads for a submission, so the mistake that it can notice is to attach the bytes themselves.
       for (const [name, hex] of Object.entries(op.files))
-        named[name] = await files.upload(Buffer.from(hex, "hex"));
-      return (await tasks.submit(op.circuit, { files: named })).task_id;
+        named[name] = op.request?.sealed
+          ? Buffer.from(hex, "hex")
+          : await files.upload(Buffer.from(hex, "hex"));
+      return (await tasks.submit(op.circuit, { ...op.request, files: named })).task_id;
     }
     case "reuse": {
       const input = { id: op.id, amount: 0 };

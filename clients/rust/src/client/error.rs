@@ -18,7 +18,7 @@ pub enum Error {
     Unavailable(Problem),
     /// The task failed, was canceled or expired.
     TaskFailed(Box<Task>),
-    /// A local file could not be read or written.
+    /// A local file could not be read or written, or isn't encrypted although its task is sealed.
     Io(io::Error),
     /// A value couldn't be serialized as JSON, or a response didn't match the expected type.
     Json(serde_json::Error),

@@ -88,7 +88,7 @@ impl Request {
     }
 
     /// Attaches the task's full input, which you have encrypted with age and ASCII-armored. Put only public signals in
-    /// the regular input.
+    /// the regular input. Local files and files from memory must be binary age files, or the submission fails.
     pub fn sealed(self, recipient: &str, envelope: &str) -> Self {
         self.set_once("sealed", &BTreeMap::from([("recipient", recipient), ("envelope", envelope)]))
     }

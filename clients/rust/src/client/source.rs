@@ -12,6 +12,7 @@ use super::channel::hex;
 use super::{Error, File, Problem};
 
 const FILE_BYTES_MAX: u64 = 64_000_000_000;
+const AGE_HEADER: &[u8] = b"age-encryption.org/v1\n";
 
 #[derive(Clone)]
 pub(super) enum Source {
@@ -51,6 +52,21 @@ impl Source {
                     file.read_exact(&mut part).map(|()| part.into())
                 };
                 reading(path, read_part).await
+            }
+        }
+    }
+
+    /// Whether this is a binary age file. Pools can't open armored ones.
+    pub async fn is_encrypted(&self) -> io::Result<bool> {
+        match self {
+            Self::Memory(content) => Ok(content.starts_with(AGE_HEADER)),
+            Self::Path(path) => {
+                let check = |file: fs::File| {
+                    let mut beginning = Vec::new();
+                    file.take(AGE_HEADER.len() as u64).read_to_end(&mut beginning)?;
+                    Ok(beginning == AGE_HEADER)
+                };
+                reading(path, check).await
             }
         }
     }
