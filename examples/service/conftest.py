@@ -37,10 +37,10 @@ class Server:
         self._command, self._ready_path = [*command, "--port", str(port)], ready_path
         # Drop any TROIKA_ variables, so that tests can't accidentally use a real cluster.
         inherited = {name: value for name, value in os.environ.items() if not name.startswith("TROIKA_")}
-        self._variables = inherited | variables
+        self.variables = inherited | variables
 
     def start(self) -> None:
-        self._process = subprocess.Popen(self._command, env=self._variables, cwd=Path(__file__).parent)
+        self._process = subprocess.Popen(self._command, env=self.variables, cwd=Path(__file__).parent)
         eventually(self._is_ready, f"{self.url} was ready")
 
     def _is_ready(self) -> bool:
@@ -79,5 +79,6 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
 @pytest.fixture
 def service(cluster: Server, tmp_path: Path) -> Iterator[Server]:
     variables = {"TROIKA_URL": cluster.url, "DATABASE": str(tmp_path / "proofs.db")}
+    variables |= {"DEVELOPMENT": "1", "ORDER_SECRET": "a secret that only these tests use"}
     command = [sys.executable, "-m", "uvicorn", "service:app"]
     yield from running(Server(command, free_ports(1), "/openapi.json", variables))

@@ -9,7 +9,11 @@ from conftest import Server, eventually
 
 def post(service: Server, id: str, secret: str) -> httpx2.Response:
     body = {"id": id, "preimage": [secret, "1"]}
-    return httpx2.post(f"{service.url}/proofs", json=body, timeout=60, trust_env=False)
+    return httpx2.post(f"{service.url}/proofs", json=body, headers={"x-user": "ann"}, timeout=60, trust_env=False)
+
+
+def get(service: Server, id: str, user: str = "ann") -> httpx2.Response:
+    return httpx2.get(f"{service.url}/proofs/{id}", headers={"x-user": user}, timeout=60, trust_env=False)
 
 
 def order(service: Server, secret: int) -> str:
@@ -22,11 +26,8 @@ def task_of(client: troika.Client, id: str) -> troika.Task:
 
 
 def collected(service: Server, id: str) -> Any:
-    def get() -> Any:
-        return httpx2.get(f"{service.url}/proofs/{id}", timeout=60, trust_env=False).raise_for_status().json()
-
-    eventually(lambda: get()["status"] != "open", f"the service had collected {id}")
-    return get()
+    eventually(lambda: get(service, id).json()["status"] != "open", f"the service had collected {id}")
+    return get(service, id).json()
 
 
 def test_no_restart_loses_a_proof(cluster: Server, service: Server) -> None:
@@ -54,24 +55,53 @@ def test_what_ends_while_the_service_is_down_is_collected(cluster: Server, servi
     proof = task_of(client, proved).wait(120).proof
     service.start()
     assert collected(service, proved)["result"]["proof"] == proof
-    assert collected(service, cancelled) == {"status": "cancelled", "result": None}
-
-    # A canceled proof can be ordered again.
-    assert collected(service, order(service, 5))["status"] == "completed"
-    assert post(service, "order-6", "no number").status_code == 422
+    assert collected(service, cancelled) == {"status": "failed", "result": None}
 
 
-def test_a_task_that_an_operator_retries_is_booked(cluster: Server, service: Server) -> None:
+def test_an_order_keeps_its_first_valid_input(cluster: Server, service: Server) -> None:
+    client = troika.Client(cluster.url)
+    client.call("POST", "/api/v1/circuits/preimage/pause")
+    assert [post(service, "kept", secret).status_code for secret in ("no number", "6", "11", "6")] == [
+        422,
+        202,
+        409,
+        202,
+    ]
+    client.call("POST", "/api/v1/circuits/preimage/resume")
+    assert collected(service, "kept")["result"]["proof"] == task_of(client, "kept").wait(0).proof
+
+
+def test_only_its_user_reads_an_order_and_an_unedited_deployment_refuses_everyone(service: Server) -> None:
+    id = order(service, 12)
+    assert [get(service, id, user).status_code for user in ("ann", "bob", "")] == [200, 404, 401]
+    service.stop()
+    del service.variables["DEVELOPMENT"]
+    service.start()
+    assert [get(service, id).status_code, post(service, id, "12").status_code] == [401, 401]
+
+
+def test_a_broken_machine_fails_no_order(cluster: Server, service: Server) -> None:
     client = troika.Client(cluster.url)
     client.call("POST", "/api/v1/circuits/preimage/pause")
     id = order(service, 10)
-    task = task_of(client, id)
-    task.cancel()
-    assert collected(service, id)["status"] == "cancelled"
+    service.kill()
+    # The pool is drained, so that only our broken worker takes the task.
+    for worker in client.call("GET", "/api/v1/workers")["items"]:
+        client.call("POST", f"/api/v1/workers/{worker['worker_id']}/drain")
+    circuits = [{"name": "preimage", "vk_hash": client.call("GET", "/api/v1/circuits/preimage")["vk_hash"]}]
+    broken = {"worker_id": "broken", "boot_id": "1", "max_concurrent_tasks": 1, "circuits": circuits}
+    client.call("POST", "/api/v1/workers", broken)
     client.call("POST", "/api/v1/circuits/preimage/resume")
-    task.retry()
-    eventually(lambda: collected(service, id)["status"] == "completed", f"the service had booked {id}")
-    assert collected(service, id)["result"]["proof"] == task.wait(0).proof
+    (lease,) = client.call("POST", "/api/v1/workers/broken/pull", {"boot_id": "1", "max": 1, "wait": 20})["leases"]
+    failure = {"worker_id": "broken", "error_code": "exit-1", "retryable": False}
+    client.call("POST", f"/api/v1/leases/{lease['lease_id']}/fail", failure)
+    client.call("DELETE", "/api/v1/workers/broken")
+    assert [task["status"] for task in client.list(name=id)] == ["failed"]
+
+    cluster.stop()
+    cluster.start()
+    service.start()
+    assert collected(service, id)["status"] == "completed"
 
 
 def test_an_order_is_booked_once_even_if_the_cluster_forgets_its_task(cluster: Server, service: Server) -> None:
@@ -100,5 +130,5 @@ def test_an_order_whose_task_is_lost_can_be_placed_again(cluster: Server, servic
     task.delete()
     client.call("POST", "/api/v1/circuits/preimage/resume")
     service.start()
-    assert collected(service, id)["status"] == "not-found"
+    assert collected(service, id)["status"] == "lost"
     assert collected(service, order(service, 9))["status"] == "completed"

@@ -1,5 +1,6 @@
 import { cloudflareTest, readD1Migrations } from "@cloudflare/vitest-plugin";
 import { defineConfig } from "vitest/config";
+import { PUBLIC_INPUTS } from "./test/circuit.mts";
 
 export default defineConfig({
   plugins: [
@@ -8,10 +9,11 @@ export default defineConfig({
       miniflare: {
         bindings: {
           MIGRATIONS: await readD1Migrations("migrations"),
-          // The tests use the circuit that test/cluster.mts registers, whatever wrangler.toml says.
-          CIRCUIT: "factors-v1",
-          PUBLIC_INPUTS: ["n"],
+          // The tests use the circuit that test/circuit.mts describes, whatever wrangler.toml says.
+          CIRCUIT: "current",
+          PUBLIC_INPUTS,
           POOL_KEY: inject("poolKey"),
+          ORDER_SECRET: "a secret that only these tests use",
           TROIKA_LOCAL_URL: "http://localhost",
         },
         // Connect the service binding to the cluster that test/cluster.mts has started.

@@ -29,7 +29,7 @@ test.skipIf(!hasToolchains)(
     );
     const variables = { PATH: `${root}:${process.env.PATH}`, INIT_CWD: "" };
     expect(await shell(join(root, "examples/service"), `${script}cat report`, variables)).toContain(
-      "5 passed",
+      "7 passed",
     );
   },
 );

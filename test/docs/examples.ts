@@ -86,7 +86,7 @@ export const TESTED_ELSEWHERE: readonly Exception[] = [
   ...["cp -r", "npx wrangler dev", "export TROIKA_URL=", "curl "].map(
     (start) => ["workers", start, "test/package/package.test.ts"] as const,
   ),
-  ...["[[r2_buckets]]", "[env.staging]", "createClient(", "if (env."].map(
+  ...["[[r2_buckets]]", "[env.staging]"].map(
     (start) => ["workers", start, "test/docs/workers.test.ts"] as const,
   ),
   ["languages", "import json", "test/clients/manual.system.test.ts"],

@@ -28,13 +28,19 @@ test("the manual's cron reports only urgent findings, and a cluster that it can'
   onTestFinished(() => void webhook.close());
   await once(webhook, "listening");
   const ALERT_URL = `http://127.0.0.1:${(webhook.address() as AddressInfo).port}`;
+  const hosts = new Set<string>();
   const forward: typeof fetch = (...given) => {
     const request = new Request(...given);
+    hosts.add(new URL(request.url).host);
     return fetch(new URL(new URL(request.url).pathname, cluster.url), request);
   };
 
-  await monitor.scheduled({}, { TROIKA: { fetch: forward }, ALERT_URL });
-  expect(alerts).toEqual([]);
+  // Under `wrangler dev`, the cluster has no tokens, so it accepts only requests for localhost.
+  await monitor.scheduled(
+    {},
+    { TROIKA: { fetch: forward }, ALERT_URL, TROIKA_LOCAL_URL: "http://localhost" },
+  );
+  expect([alerts, [...hosts]]).toEqual([[], ["localhost"]]);
   await createClient({ url: cluster.url }).fault("coordinator-1", "stop");
   await monitor.scheduled({}, { TROIKA: { fetch: forward }, ALERT_URL });
   await monitor.scheduled({}, { TROIKA: { fetch: async () => Response.json({}) }, ALERT_URL });

@@ -21,8 +21,3 @@ test("the page's staging section repeats the application's bindings, with names 
   const { vars, services, queues, d1_databases } = parse(renamed);
   expect(parse(staging)).toEqual({ env: { staging: { vars, services, queues, d1_databases } } });
 });
-
-test("the page's code comes from the example", () => {
-  expect(blocks("ts")).toHaveLength(2);
-  for (const code of blocks("ts")) expect(read("index.ts") + read("env.ts")).toContain(code);
-});

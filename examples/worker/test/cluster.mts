@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { newIdentity } from "troika/client/sealed";
 import { startCluster } from "troika/testing";
 import type { TestProject } from "vitest/node";
+import { FILES } from "./circuit.mts";
 
 declare module "vitest" {
   interface ProvidedContext {
@@ -19,9 +20,9 @@ export default async function setUp(project: TestProject) {
   const TROIKA_IDENTITY_FILE = join(directory, "pool.key");
   await writeFile(TROIKA_IDENTITY_FILE, identity, { mode: 0o600 });
   const cluster = await startCluster({ pool: { TROIKA_IDENTITY_FILE }, variables: { REPLICAS: "1" } });
-  // Register your own circuit here. The second name is for the test that changes the circuit.
-  const files = { wasm: "circuit/factors.wasm", zkey: "circuit/factors.zkey", "sealed-only": true };
-  for (const name of ["factors-v1", "factors-v0"]) await cluster.addCircuit(name, files);
+  // The second name is for the test that retires a circuit.
+  for (const name of ["current", "previous"])
+    await cluster.addCircuit(name, { ...FILES, "sealed-only": true });
   project.provide("troikaUrl", cluster.url);
   project.provide("poolKey", recipient);
   return async () => {

@@ -1,8 +1,8 @@
 /**
  * Runs a real cluster with tokens and a pool. The test inside workerd can't start processes, so it asks a small
- * server to create a token, to take a backup, or to restore that backup into a new cluster.
+ * server to create a token, to start or stop the pool, to take a backup, or to restore that into a new cluster.
  */
-import { execFile } from "node:child_process";
+import { type ChildProcess, execFile, spawn } from "node:child_process";
 import { createHash } from "node:crypto";
 import { once } from "node:events";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
@@ -30,17 +30,35 @@ export default async function setUp(project: TestProject) {
   const [TROIKA_IDENTITY_FILE, backup] = [join(directory, "pool.key"), join(directory, "backup")];
   await writeFile(TROIKA_IDENTITY_FILE, identity, { mode: 0o600 });
   const variables = { REPLICAS: "1", TENANTS: "separate", TROIKA_TOKENS };
-  const start = () => startCluster({ pool: { TROIKA_IDENTITY_FILE }, variables, token: TOKENS.operator });
+  const start = () => startCluster({ variables, token: TOKENS.operator });
   let cluster = await start();
-  await cluster.addCircuit("factors-v1", { wasm: "circuit/factors.wasm", zkey: "circuit/factors.zkey" });
+  for (const name of ["factors-v1", "factors-v2"])
+    await cluster.addCircuit(name, { wasm: "circuit/factors.wasm", zkey: "circuit/factors.zkey" });
+  let pool: ChildProcess | undefined;
 
-  function run(...args: string[]) {
-    const env = { ...process.env, TROIKA_URL: cluster.url, TROIKA_TOKEN: TOKENS.operator };
-    return promisify(execFile)(process.execPath, [CLI, ...args], { env });
+  const variablesOfCli = () => ({ ...process.env, TROIKA_URL: cluster.url, TROIKA_TOKEN: TOKENS.operator });
+  const run = (...args: string[]) =>
+    promisify(execFile)(process.execPath, [CLI, ...args], { env: variablesOfCli() });
+
+  async function stopPool(): Promise<void> {
+    if (pool?.kill()) await once(pool, "exit");
   }
 
   async function perform(path?: string): Promise<string> {
     if (path?.startsWith("/token/")) return (await run("token", ...path.split("/").slice(2))).stdout.trim();
+    if (path === "/start-pool") {
+      const settings = {
+        TROIKA_IDENTITY_FILE,
+        CONCURRENCY: "1",
+
+        ARTIFACTS_DIR: join(directory, "pool"),
+      };
+      pool = spawn(process.execPath, [CLI, "pool"], {
+        env: { ...variablesOfCli(), ...settings },
+        stdio: "ignore",
+      });
+    }
+    if (path === "/stop-pool") await stopPool();
     if (path === "/backup") await run("backup", backup);
     if (path === "/restore") {
       await cluster.close();
@@ -62,9 +80,12 @@ export default async function setUp(project: TestProject) {
     OPERATOR_TOKEN: TOKENS.operator,
     TROIKA_TOKEN: TOKENS.submitter,
     POOL_KEY: recipient,
+    ORDER_SECRET: "a secret that only these tests use",
+    TROIKA_LOCAL_URL: "http://localhost",
   });
   return async () => {
     server.close().closeAllConnections();
+    await stopPool();
     await cluster.close();
     await rm(directory, { recursive: true });
   };

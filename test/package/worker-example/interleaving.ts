@@ -1,250 +1,285 @@
 /**
- * Interleaves the orders, erasures, messages and sweeps of `examples/worker` at every call to D1 or the cluster.
- * Messages get lost or repeated, calls fail before or after they take effect, and a real backup is restored.
- * Set `SEED` for a different history.
+ * Interleaves the orders, erasures, messages and crons of `examples/worker`. Messages get lost, repeated and
+ * reordered, a proving machine breaks, and a real backup is restored. Set `SEED` for a different history.
  */
-import { applyD1Migrations, createScheduledController, type D1Migration } from "cloudflare:test";
-import { env as bindings } from "cloudflare:workers";
-import { createClient } from "troika/client";
-import { expect, test, vi } from "vitest";
-import type { Check, Env } from "../env.ts";
+import { applyD1Migrations, createScheduledController } from "cloudflare:test";
+import type { FinishedMessage } from "troika/client";
+import { beforeAll, expect, test, vi } from "vitest";
+import type { Env } from "../env.ts";
 import worker from "../index.ts";
-import { Scheduler } from "./scheduler.ts";
+import {
+  chance,
+  control,
+  environment,
+  erasedTags,
+  exported,
+  finishTasks,
+  given,
+  leaks,
+  operator,
+  rows,
+  scheduler,
+  world,
+} from "./world.ts";
 
-const STEPS_PER_PHASE = 250;
+const STEPS_PER_PHASE = 400;
 const JOBS_MAX = 6;
-const USERS = ["ann", "bob", "eve", "joe"];
+const USERS = ["user-ann", "user-bob", "user-eve", "user-joe"];
+const DOWN = { fetch: () => Promise.reject(new Error("Network connection lost.")) } as unknown as Fetcher;
 
-const given = bindings as Env & {
-  readonly MIGRATIONS: D1Migration[];
-  readonly SEED: number;
-  readonly CONTROL_URL: string;
-  readonly OPERATOR_TOKEN: string;
-};
-const { DB, CIRCUIT } = given;
-const scheduler = new Scheduler(given.SEED);
-const chance = (percent: number): boolean => scheduler.below(100) < percent;
-const rows = async (query: string) => (await DB.prepare(query).all<Record<string, string>>()).results;
-const erasedTags = async () => (await rows("SELECT tag FROM users WHERE id IS NULL")).map(({ tag }) => tag);
-
-let clusterUrl = "";
-let hasFaults = true;
-const queue: Check[] = [];
-/** The status with which each order must end, by its ID. */
-const expected = new Map<string, string>();
-/** Submissions that began after their user was erased. */
-const leaks: string[] = [];
-
-const operator = () => createClient({ url: clusterUrl, token: given.OPERATOR_TOKEN });
-
-async function control(path: string): Promise<void> {
-  const response = await fetch(`${given.CONTROL_URL}${path}`);
-  clusterUrl = await response.text();
-  expect(response.status, clusterUrl).toBe(200);
+interface Placed {
+  readonly user: string;
+  readonly id: string;
+  readonly input: { readonly n: string; readonly a: string; readonly b: string };
 }
 
-const afterPause = <Value>(call: () => Promise<Value>): Promise<Value> => scheduler.pause().then(call);
+const placed: Placed[] = [];
+const queue: FinishedMessage[] = [];
+const logged: string[] = [];
+let isBroken = false;
 
-function pausing(real: D1PreparedStatement): object {
-  return {
-    real,
-    bind: (...values: unknown[]) => pausing(real.bind(...values)),
-    first: () => afterPause(() => real.first()),
-    all: () => afterPause(() => real.all()),
-    run: () => afterPause(() => real.run()),
-  };
+const isTrue = ({ input: { n, a, b } }: Placed): boolean => BigInt(n) === BigInt(a) * BigInt(b);
+const anyOf = <Item>(items: readonly Item[]): Item | undefined => items[scheduler.below(items.length)];
+
+/** Starts a request. The returned object receives its response. */
+function request(user: string, method: string, path: string, body?: object, changes?: Partial<Env>) {
+  const answer: { code?: number; status?: string; calldata?: string[][] } = {};
+  scheduler.start(async () => {
+    const init = { method, body: JSON.stringify(body), headers: { "x-user": user } };
+    const sent = new Request(`https://orders${path}`, init) as Parameters<typeof worker.fetch>[0];
+    const response = await worker.fetch(sent, { ...environment(), ...changes });
+    Object.assign(
+      answer,
+      { code: response.status },
+      response.ok && method !== "DELETE" && (await response.json()),
+    );
+  });
+  return answer;
 }
 
-async function callCluster(url: string, { method, headers, body }: RequestInit): Promise<Response> {
-  const { pathname, search } = new URL(url);
-  if (String(body).includes("envelope"))
-    leaks.push(...(await erasedTags()).filter((tag) => String(body).includes(tag)));
-  await scheduler.pause();
-  if (hasFaults && chance(5)) throw new Error("Network connection lost.");
-  // We drop the client's timeout, because a job may be paused for long.
-  const response = await fetch(`${clusterUrl}${pathname}${search}`, { method, headers, body });
-  const copy = new Response(response.status === 204 ? null : await response.arrayBuffer(), response);
-  if (hasFaults && chance(5)) throw new Error("Network connection lost.");
-  return copy;
+const put = ({ user, id, input }: Placed, changes?: Partial<Env>) =>
+  request(user, "PUT", `/me/orders/${id}`, input, changes);
+const get = ({ user, id }: Placed, changes?: Partial<Env>) =>
+  request(user, "GET", `/me/orders/${id}`, undefined, changes);
+const erase = (user: string, changes?: Partial<Env>) => request(user, "DELETE", "/me", undefined, changes);
+
+/** Runs all jobs to their end, and returns the response. */
+async function done<Answer>(answer: Answer): Promise<Answer> {
+  await scheduler.drain();
+  return answer;
 }
 
-function environment(): Env {
-  const isLockedOut = hasFaults && chance(5);
-  return {
-    ...given,
-    ...(isLockedOut && { TROIKA_TOKEN: chance(50) ? "wrong" : "line\nbreak" }),
-    TROIKA: { fetch: callCluster },
-    CHECKS: {
-      send: async (body: Check) => queue.push(body),
-      sendBatch: async (batch: { body: Check }[]) => queue.push(...batch.map(({ body }) => body)),
-    },
-    DB: {
-      prepare: (query: string) => pausing(DB.prepare(query)),
-      batch: (batch: { real: D1PreparedStatement }[]) =>
-        afterPause(() => DB.batch(batch.map(({ real }) => real))),
-    },
-  } as unknown as Env;
+function newOrder(user: string, error = 0): Placed {
+  const a = 1_000_003 + placed.length;
+  const order = { user, id: `order-${placed.length}`, input: { n: `${a * 7 + error}`, a: `${a}`, b: "7" } };
+  placed.push(order);
+  return order;
 }
 
-function request(method: string, path: string, body?: string): void {
-  const sent = () => new Request(`https://orders${path}`, { method, body });
-  scheduler.start(() => worker.fetch(sent(), environment()));
-}
-
-function order(): void {
-  const a = 1_000_003 + expected.size;
-  const n = chance(80) ? `${a * 7}` : chance(50) ? `${a * 7 + 1}` : `${a}`.repeat(12);
-  const id = `order-${expected.size}`;
-  expected.set(id, n === `${a * 7}` ? "completed" : "failed");
-  const path = `/users/${USERS[scheduler.below(USERS.length)]}/orders/${id}`;
-  for (let times = chance(20) ? 2 : 1; times > 0; times--)
-    request("PUT", path, JSON.stringify({ n, a, b: 7 }));
+/** Places an order without any fault. */
+async function opened(user: string): Promise<Placed> {
+  const order = newOrder(user);
+  expect(await done(put(order))).toEqual({ code: 200, status: "open" });
+  return order;
 }
 
 function deliver(): void {
   const body = scheduler.take(queue);
-  if (body === undefined || (hasFaults && chance(15))) return;
-  if (hasFaults && chance(15)) queue.push(body);
-  const message = { id: "message", body, ack() {}, retry: () => queue.push(body) };
+  if (body === undefined || (world.has_faults && chance(15))) return;
+  if (world.has_faults && chance(15)) queue.push(body);
+  const batch = { messages: [{ body }] } as unknown as MessageBatch<FinishedMessage>;
+  scheduler.start(() => worker.queue(batch, environment()).catch(() => queue.push(body)));
+}
+
+function cron(changes?: Partial<Env>): void {
   scheduler.start(() =>
-    worker.queue({ messages: [message] } as unknown as MessageBatch<Check>, environment()),
+    worker.scheduled(createScheduledController(), { ...environment(), ...changes }).catch(console.error),
   );
 }
 
-const sweep = (): void => scheduler.start(() => worker.scheduled(createScheduledController(), environment()));
-const erase = (user = USERS[scheduler.below(USERS.length)]): void => request("DELETE", `/users/${user}`);
-
-/** Lets the pool finish all open tasks. The circuit is paused otherwise, so that timing doesn't matter. */
-async function prove(): Promise<void> {
-  const { circuits, tasks } = operator();
-  await circuits.resume(CIRCUIT);
-  for (const { task_id } of await Array.fromAsync(
-    tasks.listAll({ status: "pending,assigned,in_progress" }),
-  )) {
-    await tasks.wait(task_id, { timeout_ms: 120_000 });
-    queue.push({ task_id });
-  }
-  await circuits.pause(CIRCUIT);
-}
-
-async function interleave(): Promise<void> {
-  for (let step = 0; step < STEPS_PER_PHASE; step++) {
-    const roll = scheduler.jobs >= JOBS_MAX ? 100 : scheduler.below(100);
-    if (roll < 8) order();
-    else if (roll < 10) erase();
-    else if (roll < 12) sweep();
-    else if (roll < 14) await prove();
-    else if (roll < 44) deliver();
-    else await scheduler.step();
-  }
+async function finish(): Promise<void> {
+  queue.push(...((await finishTasks(isBroken)) as FinishedMessage[]));
 }
 
 async function deliverAll(): Promise<void> {
   await scheduler.drain();
-  while (queue.length > 0) {
-    deliver();
-    await scheduler.drain();
-  }
+  while (queue.length > 0) await done(deliver());
 }
 
-async function exported(): Promise<string> {
-  return (await Array.fromAsync(operator().cluster.export())).join("\n");
+async function setBroken(broken: boolean): Promise<void> {
+  isBroken = broken;
+  await control(broken ? "/stop-pool" : "/start-pool");
+}
+
+/** Runs random steps with faults, and then lets the jobs end without any. */
+async function interleave(): Promise<void> {
+  world.has_faults = true;
+  for (let step = 0; step < STEPS_PER_PHASE; step++) {
+    const roll = scheduler.jobs >= JOBS_MAX ? 100 : scheduler.below(100);
+    const [user = "", recent] = [
+      anyOf(USERS),
+      anyOf(placed.slice(-4).filter((one) => USERS.includes(one.user))),
+    ];
+    if (roll < 10) put(newOrder(user, chance(80) ? 0 : 1));
+    else if (roll < 16 && recent) put(recent);
+    else if (roll < 19 && recent) get(recent);
+    else if (roll < 22) erase(user);
+    else if (roll < 24) cron();
+    else if (roll < 27) await finish();
+    else if (roll < 45) deliver();
+    else await scheduler.step();
+  }
+  world.has_faults = false;
+  await scheduler.drain();
+}
+
+const statusOf = async ({ id }: Placed) =>
+  (await rows(`SELECT status FROM orders WHERE id = '${id}'`))[0]?.status;
+const taskOf = async ({ id }: Placed) =>
+  (await rows(`SELECT task_id FROM orders WHERE id = '${id}'`))[0]?.task_id ?? "";
+
+async function expectErased(): Promise<void> {
+  const stored = JSON.stringify(await rows("SELECT * FROM orders")) + (await exported());
+  expect((await erasedTags()).filter((tag) => stored.includes(tag))).toEqual([]);
+  expect(await rows("SELECT id FROM users WHERE erased_at NOT NULL AND id NOT NULL")).toEqual([]);
+}
+
+beforeAll(async () => {
+  for (const level of ["log", "warn", "error"] as const)
+    vi.spyOn(console, level).mockImplementation((...parts) => logged.push(parts.join(" ")));
+  await applyD1Migrations(given.DB, given.MIGRATIONS);
+  await given.DB.exec(`CREATE TABLE endings (tag TEXT, id TEXT)
+    CREATE TRIGGER ending AFTER UPDATE OF status ON orders WHEN NEW.status IN ('completed', 'failed') BEGIN INSERT INTO endings VALUES (NEW.tag, NEW.id); END`);
+  await setBroken(false);
+  for (const name of ["factors-v1", "factors-v2"]) await operator().circuits.pause(name);
+});
+
+/** The backup has a proof and an input of a user who is then erased, and lacks a later order's task. */
+async function restoreBackup(): Promise<void> {
+  await opened("user-revived");
+  await finish();
+  await opened("user-revived");
+  const [{ tag = "" } = {}] = await rows("SELECT tag FROM users WHERE id = 'user-revived'");
+  await control("/backup");
+  expect(await done(erase("user-revived"))).toEqual({ code: 204 });
+  expect(await exported()).not.toContain(tag);
+  await interleave();
+  const late = await opened("user-late");
+  await done(cron());
+  // The erasures were long ago, so the cron no longer repeats them.
+  await rows("UPDATE users SET erase_until = NULL");
+
+  await control("/stop-pool");
+  await control("/restore");
+  expect(await exported()).toContain(tag);
+  expect(await done(get(late))).toEqual({ code: 200, status: "lost" });
+  // Like a real Queue, ours is told about the finished tasks again. The manual's command covers the open ones.
+  const revived = await operator().tasks.list({ tag, status: "completed" });
+  queue.splice(0, queue.length, ...(revived.items as FinishedMessage[]));
+  await deliverAll();
+  expect(await exported()).not.toContain(tag);
+  await rows("UPDATE users SET erase_until = datetime() WHERE erased_at NOT NULL");
+  await done(cron());
+  await expectErased();
+  await control("/start-pool");
+}
+
+/** Tasks fail, and the cron retries them until the repair, a day has passed, or their circuit is retired. */
+async function breakMachine(): Promise<void> {
+  await setBroken(true);
+  await interleave();
+  const [patient, overdue, cancelled] = [
+    await opened("user-a"),
+    await opened("user-b"),
+    await opened("user-c"),
+  ];
+  await finish();
+  await deliverAll();
+  const { tasks, circuits } = operator();
+  expect([await statusOf(patient), (await tasks.get(await taskOf(patient))).status]).toEqual([
+    "open",
+    "failed",
+  ]);
+  await done(cron());
+  await finish();
+  await rows(`UPDATE orders SET retry_until = datetime(retry_until, '-1 day') WHERE id = '${overdue.id}'`);
+
+  // An operator cancels a task after the cron has seen that it failed.
+  const [taskId, { TROIKA }] = [await taskOf(cancelled), environment()];
+  async function cancelFirst(url: string, init: RequestInit): Promise<Response> {
+    if (String(init.body).includes(`"task_id":"${taskId}"`))
+      await tasks.retry(taskId).then(() => tasks.cancel(taskId));
+    return TROIKA.fetch(url, init);
+  }
+  await done(cron({ TROIKA: { fetch: cancelFirst } as Fetcher }));
+  expect(await done(get(cancelled))).toEqual({ code: 200, status: "failed", error_code: "cancelled" });
+  await done(erase("user-c"));
+  expect([await statusOf(patient), await statusOf(overdue)]).toEqual(["open", "lost"]);
+
+  await setBroken(false);
+  await finish();
+  await done(cron());
+  expect(await statusOf(patient)).toBe("completed");
+
+  await setBroken(true);
+  const outdated = await opened("user-d");
+  await finish();
+  await circuits.retire(world.circuit);
+  await done(cron());
+  expect([await statusOf(outdated), (await done(put(newOrder("user-d")))).code]).toEqual(["lost", 503]);
+  world.circuit = "factors-v2";
+  await setBroken(false);
 }
 
 test(`each order ends once, and nothing of an erased user remains (seed ${given.SEED})`, async () => {
-  vi.spyOn(console, "error").mockImplementation(() => {});
-  await applyD1Migrations(DB, given.MIGRATIONS);
-  await DB.exec(`CREATE TABLE endings (number INTEGER)
-    CREATE TRIGGER ending AFTER UPDATE OF status ON orders BEGIN INSERT INTO endings VALUES (NEW.number); END`);
-  await control("/");
-  await operator().circuits.pause(CIRCUIT);
-
   await interleave();
-  // Whatever the seed, the backup has a proof and an input of a user who is erased before the restore.
-  hasFaults = false;
-  for (const [id, a] of Object.entries({ proved: 2, open: 3 })) {
-    await prove();
-    request("PUT", `/users/revived/orders/${id}`, JSON.stringify({ n: a, a, b: 1 }));
-    await deliverAll();
-  }
-  const [{ tag: revived = "" } = {}] = await rows("SELECT tag FROM users WHERE id = 'revived'");
-  await control("/backup");
-  erase("revived");
-  await scheduler.drain();
-  expect(await exported()).not.toContain(revived);
-  hasFaults = true;
+  await restoreBackup();
   await interleave();
-  await control("/restore");
-  expect(await exported()).toContain(revived);
+  await breakMachine();
   await interleave();
 
-  hasFaults = false;
-  await scheduler.drain();
+  // The cron completes the erasures, and only the callers of lost orders send them again.
   queue.length = 0;
-  sweep();
-  await deliverAll();
-  const erased = await erasedTags();
-  const stored = JSON.stringify(await rows("SELECT * FROM orders")) + (await exported());
-  expect(erased.filter((tag) => stored.includes(tag))).toEqual([]);
-  expect(leaks).toEqual([]);
+  await done(cron());
+  await expectErased();
+  const kept = [];
+  for (const order of placed) if ((await statusOf(order)) !== undefined) kept.push(order);
+  for (const order of kept)
+    if ((await statusOf(order)) === "lost") expect((await done(put(order))).code).toBe(200);
+  await finish();
+  await done(cron());
 
-  await prove();
-  await deliverAll();
-  const orders = await rows("SELECT id, status, request FROM orders");
-  expect(orders).toEqual(orders.map(({ id = "" }) => ({ id, status: expected.get(id), request: null })));
-  expect(orders.filter(({ status }) => status === "completed")).not.toEqual([]);
-  expect(await rows("SELECT number FROM endings GROUP BY number HAVING count(*) > 1")).toEqual([]);
+  expect(kept.filter(isTrue).length).toBeGreaterThan(4);
+  for (const order of kept) {
+    const booked = await done(get(order, { TROIKA: DOWN }));
+    const expected = isTrue(order) ? ["completed", [order.input.n]] : ["failed", undefined];
+    expect([booked.status, booked.calldata?.at(-1)], order.id).toEqual(expected);
+    expect(await done(put(order))).toEqual(booked);
+    expect((await done(put({ ...order, input: { n: "6", a: "2", b: "3" } }))).code).toBe(409);
+    expect((await done(get(order, { TROIKA_LOCAL_URL: undefined }))).code).toBe(401);
+  }
+  expect((await done(put(newOrder("user-a"), { TROIKA: DOWN }))).code).toBe(503);
+  expect(await rows("SELECT id FROM endings GROUP BY tag, id HAVING count(*) > 1")).toEqual([]);
+  expect(leaks).toEqual([]);
+  expect(logged).not.toEqual([]);
+  expect(logged.filter((line) => line.includes("user-"))).toEqual([]);
+  expect(await exported()).not.toContain("user-");
 });
 
-const ROTATE = "--rotate/--overlap/0/--circuits";
+test("a token that can't see all of a user's tasks never reports the user as erased", async () => {
+  const rotate = (circuits: string) => control(`/token/app/--rotate/--overlap/0/--circuits/${circuits}`);
+  const order = newOrder("user-limited");
+  await done(put(order, { TROIKA_TOKEN: await control("/token/app/submitter"), CIRCUIT: "factors-v2" }));
+  const [{ tag = "" } = {}] = await rows("SELECT tag FROM users WHERE id = 'user-limited'");
 
-test.for([
-  ["limited", `limited/${ROTATE}/factors-v2,factors.v1,factors`],
-  ["renamed", "other/submitter"],
-] as const)("a %s token that can't see a user's task never reports it as erased", async ([name, change]) => {
-  const logged = vi.spyOn(console, "error").mockImplementation(() => {});
-  await applyD1Migrations(DB, given.MIGRATIONS);
-  await control("/");
-  hasFaults = false;
-  let token = "";
-  async function useToken(args: string): Promise<void> {
-    const response = await fetch(`${given.CONTROL_URL}/token/${args}`);
-    token = await response.text();
-    expect(response.status, token).toBe(200);
-  }
-  async function run(job: (env: Env) => Promise<unknown>): Promise<void> {
-    scheduler.start(() => job({ ...environment(), TROIKA_TOKEN: token }));
-    await scheduler.drain();
-  }
-  async function send(method: string, path: string, changes?: Partial<Env>): Promise<number> {
-    const body = method === "PUT" ? '{"n": 6, "a": 2, "b": 3}' : undefined;
-    let status = 0;
-    await run(async (env) => {
-      const sent = new Request(`https://orders/users/${name}${path}`, { method, body });
-      ({ status } = await worker.fetch(sent, { ...env, ...changes }));
-    });
-    return status;
-  }
-  /** Delivers a message, and returns whether the consumer acknowledged it. */
-  async function handles(body: Check | undefined): Promise<boolean> {
-    const ack = vi.fn();
-    const batch = { messages: [{ id: "message", body, ack, retry() {} }] } as unknown as MessageBatch<Check>;
-    await run((env) => worker.queue(batch, env));
-    return ack.mock.calls.length > 0;
-  }
-
-  await useToken(`${name}/submitter`);
-  expect([await send("PUT", "/orders/1"), await handles(queue.pop())]).toEqual([201, true]);
-  const [{ tag = "" } = {}] = await rows(`SELECT tag FROM users WHERE id = '${name}'`);
-
-  await useToken(change);
-  expect([await send("DELETE", ""), await send("DELETE", "")]).toEqual([503, 503]);
-  expect(logged).toHaveBeenLastCalledWith(expect.stringContaining(`named ${name} that covers ${CIRCUIT}`));
-  const TROIKA = { fetch: () => Promise.reject(new Error("Network connection lost.")) } as unknown as Fetcher;
-  expect([await send("DELETE", "", { TROIKA }), await handles({ erased_tag: tag })]).toEqual([202, false]);
+  const narrow = { TROIKA_TOKEN: await rotate("factors-v3") };
+  expect([await done(erase(order.user, narrow)), await done(erase(order.user, narrow))]).toEqual([
+    { code: 503 },
+    { code: 503 },
+  ]);
+  expect(logged.at(-1)).toContain("remain in other circuits");
   expect(await exported()).toContain(tag);
 
-  await useToken(`${name}/${ROTATE}/other,factors-*`);
-  expect(await handles({ erased_tag: tag })).toBe(true);
-  expect(await exported()).not.toContain(tag);
+  await done(cron({ TROIKA_TOKEN: await rotate("factors-*") }));
+  await expectErased();
 });

@@ -31,6 +31,12 @@ export class Scheduler {
       this.#stepEnded.resolve();
     });
 
+  /** Ends the running job here, as the platform can, without running its `finally` blocks. */
+  die(): Promise<never> {
+    this.#stepEnded.resolve();
+    return new Promise(() => {});
+  }
+
   start(job: () => Promise<unknown>): void {
     this.pause()
       .then(job)
