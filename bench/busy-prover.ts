@@ -59,7 +59,7 @@ async function prepare(job: ThreadJob): Promise<void> {
   const witnessMs: number[] = [];
   while (witnessMs.length < 5) {
     const beganMs = performance.now();
-    await threads.run({ ...job, witness_file: join(directory, "witness") });
+    await threads.assist({ ...job, operation: "write-witness", path: join(directory, "witness") });
     witnessMs.push(performance.now() - beganMs);
   }
   await threads.close();

@@ -15,6 +15,7 @@ const pages = [
   ...[
     "bench",
     "deploy/garage",
+    "prover",
     "src/state-machine",
     "test",
     "test/conformance",

@@ -6,12 +6,11 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { addCircuit } from "../../testing/add-circuit.ts";
-import type { ThreadRequest } from "../../worker-sim/prover/thread-job.ts";
 import { circuitFiles } from "../circuits/index.ts";
 import { type Cluster, eventually, ready, startCluster } from "../cluster/harness.ts";
 import { compileCircom } from "../prover/recompiler/differential.ts";
 import { FAULTS, TWIN } from "../prover/recompiler/twin.ts";
-import { interceptThreadJobs } from "../worker-sim/faulty-machine.ts";
+import { interceptThreadJobs, type RequestWithInput } from "../worker-sim/faulty-machine.ts";
 import { openPoolHarness } from "./pool-harness.ts";
 
 const LIMIT_MS = 4_000;
@@ -33,7 +32,7 @@ afterAll(async () => {
 });
 
 /** Starts a pool with one thread, and occupies that thread with a command's witness, which never ends. */
-async function withOccupiedThread(change = (order: ThreadRequest) => order) {
+async function withOccupiedThread(change = (order: RequestWithInput) => order) {
   const [own, command] = [`own-${randomUUID()}`, `command-${randomUUID()}`];
   const shop = await openPoolHarness(cluster.url);
   onTestFinished(shop.close);

@@ -17,8 +17,8 @@ test("proving threads share the CLI's compile cache, but child processes don't i
     `import { enableCompileCache } from "node:module";
     import { startThreads } from ${JSON.stringify(threads)};
     enableCompileCache(${JSON.stringify(cache)});
-    const { run, close } = startThreads(1, 1);
-    await run(${JSON.stringify({ ...job, witness_file: join(directory, "witness.wtns") })});
+    const { assist, close } = startThreads(1, 1);
+    await assist(${JSON.stringify({ ...job, operation: "write-witness", path: join(directory, "witness.wtns") })});
     console.log("NODE_COMPILE_CACHE" in process.env);
     await close();`,
   );

@@ -7,14 +7,14 @@ import { circuitFiles } from "../circuits/index.ts";
 test.each([
   [
     "after the built-in prover fails, every snarkjs proof stays within the fallback reservation",
-    "unproved",
+    "unloadable",
     true,
   ],
   ["snarkjs may use all cores for a key that the built-in prover does not accept", "unsuited", false],
 ] as const)("%s", async (_, type, isFallback) => {
   const seen: unknown[] = [];
   const dispatcher = createDispatcher(async (job) => {
-    if (job.load_key) return { type };
+    if (job.operation !== "prove-with-snarkjs") return { type };
     seen.push(job.is_fallback);
     return { type: "proved", proof: {}, public_inputs: [], duration_ms: 1 };
   }, {});
@@ -31,9 +31,9 @@ test("a key stays loaded between tasks that use a witness command, even with no 
     Object.assign(key.bases, { [msm]: { points: new Float64Array(12), indexes: new Uint32Array(1) } });
   let loads = 0;
   const dispatcher = createDispatcher(
-    async ({ load_key, signals_file }) => {
-      if (signals_file) return { type: "written" };
-      if (!load_key) return { type: "proved", proof: {}, public_inputs: [], duration_ms: 1 };
+    async ({ operation }) => {
+      if (operation === "write-signals") return { type: "done" };
+      if (operation !== "load-key") return { type: "proved", proof: {}, public_inputs: [], duration_ms: 1 };
       loads++;
       return { type: "loaded", key };
     },
@@ -42,7 +42,7 @@ test("a key stays loaded between tasks that use a witness command, even with no 
   onTestFinished(() => dispatcher.close());
   for (const taskId of ["a", "b", "c"]) {
     const job = { circuit: "mul", task_id: taskId, input: {}, files: circuitFiles("mul") };
-    await dispatcher.run({ ...job, signals_file: { path: "signals.json", order: 7n } });
+    await dispatcher.assist({ ...job, operation: "write-signals", path: "signals.json", order: 7n });
     await dispatcher.run(job);
   }
   expect(loads).toBe(1);

@@ -7,11 +7,13 @@ import { Piscina } from "piscina";
 import { onTestFinished, vi } from "vitest";
 import type { ThreadRequest } from "../../worker-sim/prover/thread-job.ts";
 
-/** Applies `change` to every job sent to a proving thread, until the test ends. */
-export function interceptThreadJobs(change: (order: ThreadRequest) => ThreadRequest): void {
+export type RequestWithInput = Extract<ThreadRequest, { readonly input: unknown }>;
+
+/** Applies `change` to every job with an input that is sent to a proving thread, until the test ends. */
+export function interceptThreadJobs(change: (order: RequestWithInput) => ThreadRequest): void {
   const { run } = Piscina.prototype;
   const spy = vi.spyOn(Piscina.prototype, "run").mockImplementation(function (this: Piscina, order, options) {
-    return run.call(this, order.is_ping ? order : change(order), options);
+    return run.call(this, "input" in order ? change(order) : order, options);
   });
   onTestFinished(() => spy.mockRestore());
 }
@@ -32,7 +34,7 @@ export function corruptProofs(count: number): void {
   let corrupted = 0;
   interceptThreadJobs((order) => {
     const path = order.task_files?.witness;
-    if (path === undefined || order.load_key || corrupted === count) return order;
+    if (path === undefined || corrupted === count) return order;
     const witness = `${path}.${corrupted}`;
     writeFileSync(witness, withFlippedBit(readFileSync(path), corrupted++));
     return { ...order, task_files: { witness } };

@@ -74,7 +74,14 @@ test("an unknown input field is reported as unknown, even if its value isn't a n
 test("a `witness` file replaces witness calculation if it matches the task and the key", async () => {
   const witness = join(directory, "witness.wtns");
   const run = async (name: "mul" | "mul3", input: object) => {
-    await threads.run({ ...mul, files: circuitFiles(name), input, expected: [], witness_file: witness });
+    await threads.assist({
+      ...mul,
+      files: circuitFiles(name),
+      input,
+      expected: [],
+      operation: "write-witness",
+      path: witness,
+    });
     return threads.run({ ...mul, task_files: { witness } });
   };
   expect(await run("mul", { p: 2, s: 5 })).toMatchObject({ public_inputs: ["10", "2"] });
@@ -148,12 +155,17 @@ test("a time limit starts only once the thread has started, and so does that of 
         if (isOverdue) overdue.abort();
         return running;
       };
-      console.log(await threads.run({ ...JSON.parse(job), withinLimit }).then(({ type }) => type, ({ name }) => name));
+      console.log(await threads.assist({ ...JSON.parse(job), withinLimit }).then(() => "written", ({ name }) => name));
     }
     await threads.close();
   })()`;
   const module = new URL("../../worker-sim/prover/dispatch/threads.ts", import.meta.url).href;
-  const job = JSON.stringify({ ...mul, input: CIRCUITS.mul.input, witness_file: written("") });
+  const job = JSON.stringify({
+    ...mul,
+    input: CIRCUITS.mul.input,
+    operation: "write-witness",
+    path: written(""),
+  });
   const output = execFileSync(process.execPath, ["-r", slowStart, "-e", script, module, starts, job]);
   expect(`${output}`).toBe("+\nAbortError\n++\nwritten\n");
 });
@@ -260,7 +272,7 @@ describe("proving with rapidsnark", () => {
 
   test("rapidsnark's failures are reported", async () => {
     const failing = program("echo no memory >&2; exit 3");
-    await expect(proveNatively(failing, threads.run, job, signal)).rejects.toMatchObject({
+    await expect(proveNatively(failing, threads.assist, job, signal)).rejects.toMatchObject({
       code: "exit-3",
       retryable: true,
       message: "RAPIDSNARK failed. no memory",
@@ -277,7 +289,7 @@ describe("proving with rapidsnark", () => {
       const proof = JSON.stringify({ pi_a, pi_b, pi_c, protocol: "groth16" }).padEnd(810, padding);
       const signals = JSON.stringify(made.public_inputs).padEnd(82 * made.public_inputs.length + 4, padding);
       const copying = program(`cp "${written(proof)}" "$3"; cp "${written(signals)}" "$4"`);
-      const result = await proveNatively(copying, threads.run, job, signal);
+      const result = await proveNatively(copying, threads.assist, job, signal);
       expect([verify(result.proof), result.public_inputs]).toEqual([{ valid: true }, made.public_inputs]);
     }
   });
@@ -288,7 +300,7 @@ describe("proving with rapidsnark", () => {
       written(JSON.stringify(part)),
     );
     const copying = program(`cp "${files[0]}" "$3"; cp "${files[1]}" "$4"`);
-    await expect(proveNatively(copying, threads.run, job, signal)).rejects.toThrow("does not satisfy");
+    await expect(proveNatively(copying, threads.assist, job, signal)).rejects.toThrow("does not satisfy");
   });
 
   test.runIf(availableParallelism() > 1 && openCoreSets(1))(
@@ -299,7 +311,8 @@ describe("proving with rapidsnark", () => {
         ...program("grep Cpus_allowed_list /proc/self/status >&2; exit 1"),
         core_sets: coreSets,
       };
-      const coresOf = () => proveNatively(telling, threads.run, job, signal).catch(({ message }) => message);
+      const coresOf = () =>
+        proveNatively(telling, threads.assist, job, signal).catch(({ message }) => message);
       const lists = await coreSets?.within(async ([, , taken]) => [taken, await coresOf()]);
       expect(lists?.[1]).toMatch(/list:\s+\d+$/);
       expect(lists?.[1].split(/\s/).at(-1)).not.toBe(lists?.[0]);
@@ -318,7 +331,7 @@ describe("proving with rapidsnark", () => {
     ["a processor without its instructions", "ulimit -c 0; kill -ILL $$", "killed-SIGILL", "machine"],
     ["a damaged key", "echo Error: Invalid section size >&2; exit 1", "exit-1", "task"],
   ])("a failure caused by %s is attributed correctly", async (_, script, code, fault) => {
-    await expect(proveNatively(program(script), threads.run, job, signal)).rejects.toMatchObject({
+    await expect(proveNatively(program(script), threads.assist, job, signal)).rejects.toMatchObject({
       code,
       fault,
     });
@@ -327,7 +340,7 @@ describe("proving with rapidsnark", () => {
   test("rapidsnark is stopped when its task is aborted", async () => {
     const slow = program('touch "$0.ran"; sleep 600');
     const abort = new AbortController();
-    const proving = proveNatively(slow, threads.run, job, abort.signal);
+    const proving = proveNatively(slow, threads.assist, job, abort.signal);
     await eventually("it runs", () => existsSync(`${slow.program}.ran`));
     abort.abort();
     await expect(proving).rejects.toMatchObject({ name: "AbortError" });

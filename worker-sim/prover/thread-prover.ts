@@ -16,7 +16,7 @@ import { BUILT_IN_READER, requireAllRead } from "./downloads/unread-parts.ts";
 import { createNoirProver, noirJobOf, requireNoir } from "./noir/prover.ts";
 import { type ChoiceOptions, createProverChoice } from "./prover-choice.ts";
 import { proveNatively, type Rapidsnark } from "./rapidsnark.ts";
-import type { RecompiledWitness, TaskFiles, ThreadJob } from "./thread-job.ts";
+import type { TaskFiles, ThreadJob } from "./thread-job.ts";
 
 /** A prover whose circuits can be added and removed at runtime. */
 export interface OpenProver extends Prover {
@@ -25,16 +25,9 @@ export interface OpenProver extends Prover {
   remove(name: string): void;
 }
 
-export interface ThreadProver extends OpenProver, Pick<Threads, "triesBuiltIn"> {
+export interface ThreadProver extends OpenProver, Pick<Threads, "triesBuiltIn" | "assist"> {
   /** The number of threads. */
   readonly size: number;
-  /**
-   * Writes the job's `witness_file`, or the `signals_file` from which a command calculates the witness,
-   * without generating a proof.
-   */
-  writeWitness(job: ThreadJob, signal: AbortSignal): Promise<RecompiledWitness | undefined>;
-  /** Throws `ProverError` unless the job's `to_verify` is a valid proof. */
-  verify(job: ThreadJob, signal: AbortSignal): Promise<void>;
 }
 
 export interface ProverOptions extends ChoiceOptions {
@@ -83,15 +76,19 @@ export function createProver({
   if (served.length !== circuits.length) throw new Error(`no such circuit among ${circuits.join(", ")}`);
   const registered = new Map<string, RegisteredCircuit>();
   const zkeys = new Map<string, string>();
-  const { run: runJob, triesBuiltIn, forget, close } = startThreads(threads, thread_cores, built_in);
-  const run: Threads["run"] = (job, ...rest) =>
-    runJob(logFile && job.wasm_sha256 ? { ...job, log_file: logFile, original_wasm: true } : job, ...rest);
+  const started = startThreads(threads, thread_cores, built_in);
+  const { triesBuiltIn, forget, close } = started;
+  const withLog = <Job extends ThreadJob>(job: Job): Job =>
+    logFile && job.wasm_sha256 ? { ...job, log_file: logFile, original_wasm: true } : job;
+  const run: Threads["run"] = (job, ...rest) => started.run(withLog(job), ...rest);
+  const assist: Threads["assist"] = (order, signal) =>
+    started.assist(order.operation === "write-witness" ? withLog(order) : order, signal);
   const proveOrBlame = confirmsWrongWitness && diagnosingProver({ run, forget }, confirmsWrongWitness);
   const proveWithChoice = createProverChoice(triesBuiltIn, choiceOptions);
   const shutdown = new AbortController();
   setMaxListeners(0, shutdown.signal);
   const programs = new Set<Promise<unknown>>();
-  const proveNoir = createNoirProver(run, cores);
+  const proveNoir = createNoirProver(assist, cores);
 
   /**
    * Runs a native program and tracks it, so that `close` can stop it and wait for its files to be removed.
@@ -182,16 +179,10 @@ export function createProver({
       }
       const natively =
         rapidsnark &&
-        (() => withProgram((abortSignal) => proveNatively(rapidsnark, run, order, abortSignal), signal));
+        (() => withProgram((abortSignal) => proveNatively(rapidsnark, assist, order, abortSignal), signal));
       return proveWithChoice(order, { inThread, natively });
     },
-    async writeWitness(job, signal) {
-      const result = await run(job, signal);
-      return result.type === "written" ? result.recompiled : undefined;
-    },
-    async verify(job, signal) {
-      await run(job, signal);
-    },
+    assist,
     async close() {
       shutdown.abort();
       await Promise.allSettled(programs);

@@ -25,6 +25,7 @@ function openLibrary() {
   process.emitWarning = () => {};
   try {
     const ffi = process.getBuiltinModule("node:ffi");
+    if (ffi === undefined) throw new Error("node:ffi is unavailable");
     const { lib, functions } = ffi.dlopen("libc.so.6", {
       mmap: { arguments: ["pointer", "u64", "i32", "i32", "i32", "i64"], return: "i64" },
       mprotect: { arguments: ["pointer", "u64", "i32"], return: "i32" },
@@ -43,13 +44,10 @@ function openLibrary() {
 let opened: ReturnType<typeof openLibrary> | undefined;
 const library = () => (opened ??= openLibrary());
 
-/** Whether Node has the functions that we need, and may use them. */
-export function canLoad(): boolean {
-  try {
-    return typeof library().lib.toFunction === "function";
-  } catch {
-    return false;
-  }
+/** Throws unless Node has the functions that we need, and may use them. */
+export function assertLoadable(): void {
+  // Node's manual doesn't list this function, so a later version may rename it.
+  if (typeof library().lib.toFunction !== "function") throw new Error("node:ffi has no toFunction");
 }
 
 function mapCode(bytes: Uint8Array): bigint {

@@ -88,8 +88,8 @@ export const prover: readonly Mutation[] = [
     id: "snarkjs-beside-the-key",
     fault: "a wrong witness makes the pool exceed MEMORY_GB",
     file: DISPATCH,
-    before: "job.signals_file && zkeyOf(job)",
-    after: "zkeyOf(job)",
+    before: "withMemory(job, undefined, signal",
+    after: "withMemory(job, zkey, signal",
     killer: test(CHECKS, "a loaded key is evicted before snarkjs runs if there is no spare memory"),
   },
   {
@@ -295,8 +295,8 @@ export const prover: readonly Mutation[] = [
     id: "bad-points-go-to-snarkjs",
     fault: "wrong derived points count as a fault of the whole built-in prover",
     file: DISPATCH,
-    before: "runOrThrow(job, withoutDerivedPoints(key), signal)",
-    after: "runOrThrow(job, key, signal)",
+    before: "key: asLoaded(key)",
+    after: "key",
     killer: test(
       SWITCHES,
       "incorrect derived points are discarded, and the proof is retried without falling back to snarkjs",
@@ -306,8 +306,8 @@ export const prover: readonly Mutation[] = [
     id: "wrong-witness-discards-points",
     fault: "any client can make a pool derive a key's points again",
     file: DISPATCH,
-    before: 'if (second.type === "proved") await',
-    after: "await",
+    before: 'second.type !== "proved" || ',
+    after: "",
     killer: test(
       SWITCHES,
       "proofs with derived points are valid, and a wrong witness doesn't cause the points to be discarded",

@@ -232,7 +232,7 @@ describe.skipIf(NOIR_CRS === "")("Noir with the real bb", () => {
     const { vk_hash } = await cluster.client.circuits.get("ledger");
     const files = { program: at("ledger.json"), crs: at("crs", CRS_FILE) };
     const job = { circuit: "ledger", task_id: "t", input, target: "evm", vk_hash, ...files } as const;
-    const proving = createNoirProver(threads.run)(
+    const proving = createNoirProver(threads.assist)(
       job,
       await mkdtemp(at("bb-")),
       new AbortController().signal,

@@ -106,7 +106,13 @@ test("a proving thread schedules a collection even if the job ends before its pr
   collectNow();
   vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
   onTestFinished(() => void vi.useRealTimers());
-  const job = { circuit: "preimage", task_id: "task", attempt: 1, input: {}, cores: 1 };
+  const job = {
+    circuit: "preimage",
+    task_id: "task",
+    input: {},
+    operation: "write-witness",
+    path: "",
+  } as const;
   expect(await handleJob(job)).toMatchObject({ type: "failed", code: "invalid-input" });
   const secret = new WeakRef(sharedArray(Uint32Array, SCALAR_WORDS));
   await new Promise(setImmediate);

@@ -380,9 +380,9 @@ test("proofs with derived points are valid, and a wrong witness doesn't cause th
 function failingWithPoints(fail: () => ThreadResponse, store?: DerivedStore) {
   const events: string[] = [];
   const dispatcher = createDispatcher(
-    async ({ load_key }, given) => {
-      if (load_key) return { type: "loaded", key };
-      if (given !== undefined && hasDerivedPoints(given)) return fail();
+    async (order) => {
+      if (order.operation === "load-key") return { type: "loaded", key };
+      if ("key" in order && hasDerivedPoints(order.key)) return fail();
       // Leave `msm_sizes` empty, so that no precomputation thread is started.
       const sizes = { msm_sizes: [], domain_sizes: counted.domain_sizes };
       return { type: "proved", proof: {}, public_inputs: [], duration_ms: 1, ...sizes };
@@ -414,9 +414,9 @@ test("derived points are dropped after an out-of-memory error, even if retrying 
   let hasPoints = false;
   let hasMemory = true;
   const dispatcher = createDispatcher(
-    async ({ load_key }, given) => {
-      if (load_key) return { type: "loaded", key };
-      hasPoints ||= given !== undefined && hasDerivedPoints(given);
+    async (order) => {
+      if (order.operation === "load-key") return { type: "loaded", key };
+      hasPoints ||= "key" in order && hasDerivedPoints(order.key);
       if (!hasMemory) throw new ProverError("out-of-memory", "it has failed");
       const sizes = { msm_sizes: [], domain_sizes: counted.domain_sizes };
       return { type: "proved", proof: {}, public_inputs: [], duration_ms: 1, ...sizes };

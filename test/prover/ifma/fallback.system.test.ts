@@ -1,9 +1,9 @@
 // Tests what happens after an invalid proof on the IFMA kernel. The real dispatcher runs its jobs in this thread,
 // so that a test can damage the kernel's constants.
 
-import { readFileSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { afterEach, beforeAll, beforeEach, expect, onTestFinished, test } from "vitest";
+import { afterEach, beforeEach, expect, onTestFinished, test } from "vitest";
 import { groupOf } from "../../../prover/common/buckets.ts";
 import { IFMA_BYTES, type IfmaProgram } from "../../../prover/common/ifma/field.ts";
 import { switchIfma, usesIfma } from "../../../prover/common/ifma/switch.ts";
@@ -18,15 +18,14 @@ import type { LoadedKey } from "../../../prover/runtime/protocols.ts";
 import { createDispatcher } from "../../../worker-sim/prover/dispatch/dispatch.ts";
 import { witnessOf } from "../../../worker-sim/prover/thread/job-witness.ts";
 import { handleJob } from "../../../worker-sim/prover/thread/main.ts";
-import type { ThreadJob } from "../../../worker-sim/prover/thread-job.ts";
+import type { ProvingJob } from "../../../worker-sim/prover/thread-job.ts";
 import { CIRCUITS, circuitFiles } from "../../circuits/index.ts";
 import { directory } from "../groth16/changed-keys.ts";
 import { startPausedProof, unblindedProof, withPrecomputations } from "../groth16/on-threads.ts";
-import { emulateIfma, HAS_AVX512, HAS_IFMA } from "./emulation.ts";
+import { CAN_RUN_IFMA } from "./interpreter.ts";
 
-beforeAll(() => (HAS_IFMA ? undefined : emulateIfma()));
 beforeEach(({ skip }) => {
-  skip(!HAS_AVX512, "this CPU lacks AVX-512");
+  skip(!CAN_RUN_IFMA, "the IFMA kernel needs x64 Linux");
   switchIfma(true);
 });
 afterEach(() => switchIfma(false));
@@ -37,29 +36,29 @@ const job = { circuit: "mul", task_id: "task", input: CIRCUITS.mul.input, files:
 function open(changeKey = (key: LoadedKey) => key) {
   const events: string[] = [];
   const helpers = new Helpers(1);
-  const finished = Promise.withResolvers<{ type: "written" }>();
+  const finished = Promise.withResolvers<{ type: "done" }>();
   const dispatcher = createDispatcher(
-    async (order, key) => {
+    async (order) => {
       // This job only keeps its key in use, as the other proofs of a busy pool do.
-      if (order.signals_file) return finished.promise;
+      if (order.operation === "write-signals") return finished.promise;
       const poolUsesIfma = usesIfma();
       const { link, end } = helpers.begin();
-      const response = await handleJob({ ...order, cores: 1, built_in: key && { key, helpers: link } });
-      if (!order.witness_file)
-        events.push(`${order.load_key ? "load" : key ? "prove" : "snarkjs"}${usesIfma() ? " on IFMA" : ""}`);
+      const request = { ...order, cores: 1, helpers: link };
+      const response = await handleJob(request);
+      events.push(`${order.operation}${usesIfma() ? " on IFMA" : ""}`);
       switchIfma(poolUsesIfma);
       await end();
       return response.type === "loaded" ? { ...response, key: changeKey(response.key) } : response;
     },
     { onIfmaFault: () => events.push("IFMA fault"), onFault: () => events.push("fault") },
   );
-  const other = dispatcher.run({ ...job, signals_file: { path: "unused", order: 7n } });
+  const other = dispatcher.assist({ ...job, operation: "write-signals", path: "unused", order: 7n });
   onTestFinished(async () => {
-    finished.resolve({ type: "written" });
+    finished.resolve({ type: "done" });
     await other;
     await dispatcher.close();
   });
-  return async (order: ThreadJob) => {
+  return async (order: ProvingJob) => {
     const outcome = await dispatcher.run(order).then(
       ({ type }) => type,
       ({ code }) => code,
@@ -70,14 +69,14 @@ function open(changeKey = (key: LoadedKey) => key) {
 
 test("the WebAssembly delivers a valid proof, and replaces a faulty kernel", async () => {
   const run = open();
-  expect(await run(job)).toEqual(["load", "prove on IFMA", "proved"]);
+  expect(await run(job)).toEqual(["load-key", "prove-built-in on IFMA", "proved"]);
   const { layout } = sharedCode()["curve bn128"] as { layout: { ifma: number } };
   const constants = groupOf("bn128", 1).doubles.subarray(layout.ifma / 8, (layout.ifma + IFMA_BYTES) / 8);
   const saved = constants.slice();
   onTestFinished(() => constants.set(saved));
   constants.fill(1);
-  expect(await run(job)).toEqual(["prove on IFMA", "prove", "IFMA fault", "proved"]);
-  expect(await run(job)).toEqual(["prove", "proved"]);
+  expect(await run(job)).toEqual(["prove-built-in on IFMA", "prove-built-in", "IFMA fault", "proved"]);
+  expect(await run(job)).toEqual(["prove-built-in", "proved"]);
 });
 
 test.for([false, true])(
@@ -91,27 +90,32 @@ test.for([false, true])(
       key.bases.H.precomputation?.points.reverse();
       return key;
     });
-    expect(await run({ ...job, is_mismatched: isMismatched })).toEqual([
-      "load",
-      "prove on IFMA",
-      "prove",
+    expect(await run({ ...job, diagnosis: { is_mismatched: isMismatched, is_key_suspect: false } })).toEqual([
+      "load-key",
+      "prove-built-in on IFMA",
+      "prove-built-in",
       "IFMA fault",
       "proved",
     ]);
-    expect(await run(job)).toEqual(["prove", "proved"]);
+    expect(await run(job)).toEqual(["prove-built-in", "proved"]);
   },
 );
 
 test("a wrong witness leaves the kernel on, and is blamed only after the WebAssembly has run", async () => {
   const run = open();
   const witness = join(directory, "wrong.wtns");
-  await run({ ...job, witness_file: witness });
-  const file = readFileSync(witness);
+  const file = Buffer.from((await witnessOf(job)).file);
   writeFileSync(witness, file.fill(99, file.length - 32, file.length - 31));
   const wrong = { ...job, input: undefined, task_files: { witness } };
-  expect(await run(wrong)).toEqual(["load", "prove on IFMA", "prove", "snarkjs", "no-proof"]);
-  expect(await run(wrong)).toEqual(["prove on IFMA", "prove", "no-proof"]);
-  expect(await run({ ...job, task_id: "other" })).toEqual(["prove on IFMA", "proved"]);
+  expect(await run(wrong)).toEqual([
+    "load-key",
+    "prove-built-in on IFMA",
+    "prove-built-in",
+    "prove-with-snarkjs",
+    "no-proof",
+  ]);
+  expect(await run(wrong)).toEqual(["prove-built-in on IFMA", "prove-built-in", "no-proof"]);
+  expect(await run({ ...job, task_id: "other" })).toEqual(["prove-built-in on IFMA", "proved"]);
 });
 
 test("helpers use the same kernel as the proof that they join", async () => {

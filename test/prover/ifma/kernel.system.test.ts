@@ -1,7 +1,6 @@
-// Compares the IFMA kernel with BigInt, noble and the WebAssembly. A CPU with AVX-512 but without IFMA runs these
-// tests with emulation.ts, and any other skips them.
+// Compares the IFMA kernel with BigInt, noble and the WebAssembly. A CPU without IFMA interprets the kernel.
 
-import { afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
+import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { groupOf } from "../../../prover/common/buckets.ts";
 import { BATCH } from "../../../prover/common/curve.ts";
 import { CURVE_NAMES, CURVES } from "../../../prover/common/curve-parameters.ts";
@@ -29,11 +28,10 @@ import { seeded } from "../../proofs/random.ts";
 import { testAdditions } from "../groth16/addition-cases.ts";
 import { changedKey } from "../groth16/changed-keys.ts";
 import { unblindedProof, withPrecomputations } from "../groth16/on-threads.ts";
-import { emulateIfma, HAS_AVX512, HAS_IFMA } from "./emulation.ts";
+import { CAN_RUN_IFMA } from "./interpreter.ts";
 
-beforeAll(() => (HAS_IFMA ? undefined : emulateIfma()));
 beforeEach(({ skip }) => {
-  skip(!HAS_AVX512, "this CPU lacks AVX-512");
+  skip(!CAN_RUN_IFMA, "the IFMA kernel needs x64 Linux");
   switchIfma(true);
 });
 afterEach(() => switchIfma(false));

@@ -86,7 +86,7 @@ test("a bug in the built-in prover isn't blamed on the task, even with no public
   const job = { ...circuit.job, files: { zkey } };
   for (let attempt = 0; attempt < 2; attempt++)
     await expect(threads.run(job)).rejects.toMatchObject({ fault: "machine", retryable: true });
-  expect(await inThisThread({ ...job, is_fallback: true })).toMatchObject({ code: "prover-crashed" });
+  expect(await inThisThread(job, true)).toMatchObject({ code: "prover-crashed" });
 });
 
 test("a built-in prover failure is reported, and later proofs with that key use snarkjs", async () => {

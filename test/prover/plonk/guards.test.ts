@@ -6,6 +6,7 @@ import { readProvingKey, readWitness } from "../../../prover/files/binary-files.
 import { loadPlonkKey } from "../../../prover/plonk/key.ts";
 import { proveBuiltIn } from "../../../prover/runtime/checked.ts";
 import { Helpers } from "../../../prover/runtime/helpers.ts";
+import { handleJob } from "../../../worker-sim/prover/thread/main.ts";
 import { HEADER } from "./circuits.ts";
 import {
   changed,
@@ -29,7 +30,7 @@ test("the built-in prover returns nothing for a wrong witness", async () => {
 
 test("snarkjs's crash on a wrong witness without public signals is blamed on the task", async () => {
   const circuit = await make({ gates: 6, publics: 0 }, 3);
-  const fallback = await inThisThread({ ...withWrongWitness(circuit), is_fallback: true });
+  const fallback = await inThisThread(withWrongWitness(circuit), true);
   expect(fallback).toMatchObject({ type: "failed", code: "no-proof" });
 });
 
@@ -76,7 +77,7 @@ test.each<[string, (section: SectionOf) => unknown, string]>([
   ["a commitment off the curve", (s) => flip(s("header"), HEADER.Qm), "Qm is not on the curve"],
   ["overlapping cosets", (s) => s("header").fill(0, HEADER.k1, HEADER.k1 + 32), "distinct cosets"],
 ])("a key with %s is reported as corrupt", async (_, change, message) => {
-  expect(await inThisThread({ ...jobWith(changed(change)), load_key: true })).toMatchObject({
+  expect(await handleJob({ ...jobWith(changed(change)), operation: "load-key" })).toMatchObject({
     type: "failed",
     code: "key-mismatch",
     message: expect.stringMatching(new RegExp(`is damaged: .*${message}`)),

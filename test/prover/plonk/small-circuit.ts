@@ -28,7 +28,8 @@ export const jobWith = (zkey: string): ThreadJob => ({ ...small.job, task_id: zk
  * Runs a proving thread's code in the current thread, because `npm run mutate` can't inject faults into other
  * threads. This always proves with snarkjs.
  */
-export const inThisThread = (job: ThreadJob) => handleJob({ ...job, cores: 1 });
+export const inThisThread = (job: ThreadJob, isFallback = false) =>
+  handleJob({ ...job, operation: "prove-with-snarkjs", cores: 1, is_fallback: isFallback });
 export const flip = (bytes: Buffer, at: number) => bytes.writeUInt8(bytes.readUInt8(at) ^ 1, at);
 
 export function swap(bytes: Buffer, at: number, length: number): void {

@@ -16,10 +16,7 @@ import { readSignals } from "../../../src/proofs/inputs/signal-input.ts";
 import { ProverError } from "../../../worker-sim/failures/prover-error.ts";
 import { RestartRequest } from "../../../worker-sim/failures/restart-request.ts";
 import { createDispatcher } from "../../../worker-sim/prover/dispatch/dispatch.ts";
-import {
-  COMPARE_EVERY,
-  RecompiledCalculators,
-} from "../../../worker-sim/prover/dispatch/recompiled-calculators.ts";
+import { COMPARE_EVERY } from "../../../worker-sim/prover/dispatch/recompiled-calculators.ts";
 import { type BuiltInOptions, startThreads } from "../../../worker-sim/prover/dispatch/threads.ts";
 import type { ThreadJob } from "../../../worker-sim/prover/thread-job.ts";
 import { circuitFiles } from "../../circuits/index.ts";
@@ -76,7 +73,7 @@ function start(options: BuiltInOptions = {}) {
   }
   const usesTwin = async (changes?: Partial<ThreadJob>) =>
     (await prove(SILENTLY_WRONG, changes)) !== 2 * SILENTLY_WRONG;
-  return { events, prove, build, usesTwin, close: threads.close };
+  return { events, prove, build, usesTwin, close: threads.close, assist: threads.assist };
 }
 
 async function startWithTwin(options?: BuiltInOptions) {
@@ -177,8 +174,8 @@ describe("the time available for a rerun", () => {
     const faults = { timesOut: false, isSlow: false, isUnproved: false, crashes: false };
     const state = { ...faults, loadMs: 0, usedTwin: false };
     const dispatcher = createDispatcher(
-      async ({ load_key, plan }, _, signal) => {
-        if (load_key) {
+      async (order, signal) => {
+        if (order.operation === "load-key") {
           vi.advanceTimersByTime(state.loadMs);
           return { type: "loaded", key };
         }
@@ -190,7 +187,7 @@ describe("the time available for a rerun", () => {
         signal?.throwIfAborted();
         if (state.crashes) throw new ProverError("prover-crashed", "the thread crashed");
         if (state.isUnproved) return { type: "unproved" };
-        state.usedTwin = plan?.recompiled === twin;
+        state.usedTwin = "plan" in order && order.plan?.recompiled === twin;
         return { type: "proved", proof: {}, public_inputs: [], duration_ms: 0 };
       },
       { recompileAfterMs: 0, recompile: async () => twin },
@@ -225,11 +222,10 @@ describe("the time available for a rerun", () => {
     await expect(usesTwin()).rejects.toThrow(RestartRequest);
   });
 
-  test("is restored in full if the prover crashes again, because it may retry without derived points", async () => {
+  test("isn't needed if the prover crashes again, because no further try follows", async () => {
     const { state, usesTwin } = await startOnFakeClock();
     state.crashes = true;
-    await expect(usesTwin()).rejects.toThrow(RestartRequest);
-    await expect(usesTwin(undefined, 2)).rejects.toThrow("the thread crashed");
+    await expect(usesTwin()).rejects.toThrow("the thread crashed");
   });
 
   test("isn't affected by another task that timed out", async () => {
@@ -245,20 +241,22 @@ test("the recompiled calculator is blamed for a failed proof only if its witness
   const files = circuitFiles("mul");
   const original = (await loadCalculator(readFileSync(files.wasm))) ?? expect.unreachable();
   const [onRecompiled, onMiscompiled] = [vi.fn(), vi.fn()];
-  const calculators = new RecompiledCalculators(
-    { freeBytes: () => Infinity, availableBytes: () => Infinity },
+  const key = await loadKey(files.zkey, await readProvingKey(files.zkey));
+  let crashesLeft = 0;
+  const dispatcher = createDispatcher(
+    async (order) => {
+      if (order.operation !== "prove-built-in") return { type: "loaded", key };
+      calculateAsPlanned(order.plan ?? expect.unreachable(), original, readSignals(order.input, "input"));
+      if (crashesLeft-- > 0) throw new Error("the prover crashed");
+      return { type: "proved", proof: {}, public_inputs: [], duration_ms: 0 };
+    },
     { recompileAfterMs: 0, recompile: async () => twin, onRecompiled, onMiscompiled },
   );
-  const run = (s: number, crashes: number) =>
-    calculators.run(
-      { circuit: "mul", task_id: crypto.randomUUID(), input: {}, files },
-      undefined,
-      async ({ plan }) => {
-        calculateAsPlanned(plan ?? expect.unreachable(), original, readSignals({ p: 2, s }, "input"));
-        if (crashes-- > 0) throw new Error("the prover crashed");
-        return { type: "proved", proof: {}, public_inputs: [], duration_ms: 0 };
-      },
-    );
+  onTestFinished(dispatcher.close);
+  function run(s: number, crashes: number) {
+    crashesLeft = crashes;
+    return dispatcher.run({ circuit: "mul", task_id: crypto.randomUUID(), input: { p: 2, s }, files });
+  }
   await eventually("the twin is in use", () => run(3, 0).then(() => onRecompiled.mock.calls.length > 0));
   await run(3, 1);
   expect(onMiscompiled).not.toHaveBeenCalled();
@@ -267,9 +265,15 @@ test("the recompiled calculator is blamed for a failed proof only if its witness
 });
 
 test("witness files and unverified proofs always come from the original calculator", async () => {
-  const { prove, usesTwin } = await startWithTwin();
+  const { assist, usesTwin } = await startWithTwin();
   const witness = join(directory, "witness.wtns");
-  await prove(SILENTLY_WRONG, { witness_file: witness });
+  const job = {
+    circuit: "mul",
+    task_id: "a",
+    input: { p: 2, s: SILENTLY_WRONG },
+    files: circuitFiles("mul"),
+  };
+  await assist({ ...job, operation: "write-witness", path: witness });
   expect(readFileSync(witness).at(-32)).toBe(SILENTLY_WRONG);
   expect(await usesTwin({ files: circuitFiles("mul", { protocol: "fflonk", curve: "bn128" }) })).toBe(false);
   expect(await usesTwin({ original_wasm: true })).toBe(false);

@@ -10,7 +10,7 @@ import type { Command } from "../../../worker-sim/commands/provers-file.ts";
 import type { RegisteredCircuit } from "../../../worker-sim/prover/downloads/registered-circuit.ts";
 
 const unexpected = () => Promise.reject(new Error("no witness was asked for"));
-export const NO_THREADS = { size: 1, writeWitness: unexpected, verify: unexpected };
+export const NO_THREADS = { size: 1, assist: unexpected };
 export const TASK = { circuit: "block", task_id: "task-1", input: { n: 1 } } as const;
 
 /**

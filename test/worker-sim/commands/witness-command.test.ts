@@ -20,11 +20,11 @@ const at = (name: string) => join(directory, name);
  * Runs a proving thread's code in the current thread, because `npm run mutate` can't inject faults into other
  * threads.
  */
-const run = (job: ThreadJob) => handleJob({ ...job, cores: 1, built_in: undefined });
+const write = (job: ThreadJob, path: string) => handleJob({ ...job, operation: "write-witness", path });
 const { zkey, wasm } = circuitFiles("mul");
 const JOB = { circuit: "mul", task_id: "a", input: { p: 2, s: 3 }, files: { zkey, wasm } };
 
-beforeAll(async () => void (await run({ ...JOB, witness_file: at("finished") })));
+beforeAll(async () => void (await write(JOB, at("finished"))));
 afterAll(() => rmSync(directory, { recursive: true }));
 
 /** Runs a fake witness command, which saves a copy of its input and writes the witness for 6 = 2·3. */
@@ -36,7 +36,7 @@ function calculate(
     command: { witness: ["sh", "-c", script, "{input}", "{witness}"], grace_s: 1, disk_gb: 1 },
     job: { ...JOB, ...job },
     files: JOB.files,
-    threads: { writeWitness: async (order) => void (await run(order)) },
+    threads: { assist: async (order) => void (await handleJob(order)) },
     launch: {
       directory: mkdtempSync(at("attempt-")),
       env: process.env,
@@ -84,9 +84,7 @@ test.for([
   [{ pick: 99999999999 }, /: An array index is out of bounds\.$/],
 ] as const)("circom 2.3's wasm blames the input %j in words", async ([changes, message]) => {
   const files = { zkey, wasm: caseFile("invoice.sanity3.wasm") };
-  expect(
-    await run({ ...JOB, files, input: { ...INVOICE, ...changes }, witness_file: at("none") }),
-  ).toMatchObject({
+  expect(await write({ ...JOB, files, input: { ...INVOICE, ...changes } }, at("none"))).toMatchObject({
     code: "invalid-input",
     message: expect.stringMatching(message),
   });
@@ -113,6 +111,7 @@ test("a wrong witness for PLONK fails as no-proof, and not as a crash", async ()
   content[content.length - 32] = 4;
   writeFileSync(at("wrong"), content);
   const files = circuitFiles("mul", { protocol: "plonk", curve: "bn128" });
-  const made = await run({ ...JOB, files, task_files: { witness: at("wrong") } });
+  const job = { ...JOB, files, task_files: { witness: at("wrong") } };
+  const made = await handleJob({ ...job, operation: "prove-with-snarkjs", is_fallback: false, cores: 1 });
   expect(made).toMatchObject({ type: "failed", code: "no-proof", unsatisfiedKey: true });
 });

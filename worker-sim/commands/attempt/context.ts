@@ -19,7 +19,7 @@ export interface CommandContext {
   readonly longRunning: LongRunningJobs;
   readonly crashes: CrashHistory;
   readonly cache: ArtifactCache;
-  readonly threads: Pick<ThreadProver, "size" | "writeWitness" | "verify">;
+  readonly threads: Pick<ThreadProver, "size" | "assist">;
   readonly trust: CalculatorTrust;
   readonly env: NodeJS.ProcessEnv;
   readonly failedOutputs: FailedOutputs | undefined;

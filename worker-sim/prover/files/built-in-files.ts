@@ -30,7 +30,7 @@ export function zkeyOf({
   files,
 }: {
   readonly circuit: string;
-  readonly files?: CircuitFiles;
+  readonly files?: CircuitFiles | undefined;
 }): string {
   return (files ?? builtInFiles(circuit)).zkey;
 }

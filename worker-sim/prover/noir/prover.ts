@@ -93,7 +93,7 @@ function assertRegistered({ circuit, target, vk_hash }: NoirJob, key: Uint8Array
 }
 
 /** Creates a Noir prover that divides `cores` among its concurrent proofs. */
-export function createNoirProver(run: Threads["run"], cores: number = usableCores()): ProveNoir {
+export function createNoirProver(assist: Threads["assist"], cores: number = usableCores()): ProveNoir {
   /**
    * Caches verifying keys by `vk_hash` and the circuit's file paths, which contain the files' hashes. The
    * first proof checks the CRS size and computes the key, whose hash confirms that the program and this
@@ -107,7 +107,7 @@ export function createNoirProver(run: Threads["run"], cores: number = usableCore
     const beganMs = performance.now();
     const witnessFile = task_files?.witness ?? join(directory, "witness.gz");
     if (task_files?.witness === undefined)
-      await run({ ...job, noir: program, witness_file: witnessFile }, signal);
+      await assist({ ...job, operation: "write-noir-witness", path: witnessFile }, signal);
     const share = Math.max(1, Math.floor(cores / running));
     const bb = await openBb({ target, program, crs, directory, cores: share, signal });
     const identity = [vk_hash, program, crs].join();
