@@ -149,3 +149,34 @@ test("a worker keeps its other keys while the cluster's release rejects a post-q
   await session.register();
   expect(sent).toEqual([recipients, recipients.slice(1), recipients]);
 });
+
+test.for([
+  { limited_to: ["other-*"], warns: false },
+  { limited_to: ["own-*"], warns: true },
+  { limited_to: undefined, warns: true },
+])(
+  "a rejection's wording doesn't decide whether the pool warns of it (%j)",
+  async ({ limited_to, warns }) => {
+    const log = vi.fn();
+    const registered = { lease_ms: 30_000, heartbeat_interval_ms: 10_000, circuits: [], warnings: ["Nein."] };
+    const fetch = async (url: unknown) =>
+      Response.json(String(url).includes("/circuits") ? { items: [], limited_to } : registered);
+    await createSession({
+      client: createClient({ url: "http://localhost", fetch }),
+      log,
+      registration: { worker_id: "w", boot_id: "b" },
+      offer: () => ({ circuits: [{ name: "own-1", vk_hash: "00" }], max_concurrent_tasks: 1 }),
+      signal: new AbortController().signal,
+      holdsLeases: () => false,
+      listing: () => [],
+      onRegistered() {},
+      onHeartbeat() {},
+      mayRegister: () => true,
+      skipsHeartbeat: () => false,
+    }).register();
+    const hasWarned = () => log.mock.calls.some(([message]) => message.includes("rejected these circuits"));
+    if (warns) await vi.waitUntil(hasWarned, 15_000);
+    else await timers.setTimeout(200);
+    expect(hasWarned()).toBe(warns);
+  },
+);

@@ -15,6 +15,7 @@ import { backoff } from "../../../src/client/backoff.ts";
 import { hasCode, isRefusal, requestedDelayMs } from "../../../src/client/errors.ts";
 import { type Client, ClientError } from "../../../src/client/index.ts";
 import { systemCapabilities } from "../../../src/proofs/systems/index.ts";
+import { mayUseCircuit } from "../../../src/state-machine/owners.ts";
 import { LEASE_PERIODS_UNTIL_DEAD } from "../../../src/state-machine/records.ts";
 import { isPostQuantum } from "../../../src/util/recipients.ts";
 import type { PoolLog } from "../../log.ts";
@@ -124,6 +125,23 @@ export function createSession(options: SessionOptions): Session {
   let sending: Promise<boolean> | undefined;
   let following: Promise<boolean> | undefined;
 
+  /** This is only a warning, because another worker of the same pool can still get work. */
+  async function warnOfRejection(offered: readonly string[], { warnings }: Registered): Promise<void> {
+    const page = await client.circuits.list({ signal, retry_for_ms: 0, limit: 1 }).catch(() => undefined);
+    const circuits = page?.limited_to;
+    // Don't warn here if the token excludes the circuits. `followCircuits` logs that once, and knows which
+    // circuits are configured.
+    if (signal.aborted || !offered.some((name) => mayUseCircuit(name, circuits && { circuits }))) return;
+    // Prefer the cluster's warning, because we can't tell whether the circuit is unregistered or was
+    // registered with a different key.
+    const reason = warnings?.join(". ") ?? "they aren't registered in the cluster, or have different keys";
+    log(
+      "the cluster rejected these circuits, so this worker won't receive tasks for them",
+      { circuits: offered.join(","), reason },
+      "warn",
+    );
+  }
+
   // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: One retry loop. Its flat guards score high because they sit inside a closure and a loop.
   async function registerOnce(): Promise<Registered | undefined> {
     let withoutNewKeys: Pick<Registration, "recipients"> | undefined;
@@ -157,23 +175,7 @@ export function createSession(options: SessionOptions): Session {
           lease_ms: leaseMs,
           circuits: circuits.join(","),
         });
-        // Don't warn here if the token excludes the circuits. `followCircuits` logs that once, and knows
-        // which circuits are configured.
-        const isLimited = registered.warnings?.every((text) => text.includes("is limited to the circuits"));
-        if (circuits.length === 0 && offer.circuits.length > 0 && !isLimited) {
-          // Prefer the cluster's warning, because we can't tell whether the circuit is unregistered or was
-          // registered with a different key.
-          const reason =
-            registered.warnings?.join(". ") ??
-            "they aren't registered in the cluster, or have different keys";
-          // This is only a warning, because another worker of the same pool can still get work.
-          const refused = { circuits: offered.join(","), reason };
-          log(
-            "the cluster rejected these circuits, so this worker won't receive tasks for them",
-            refused,
-            "warn",
-          );
-        }
+        if (circuits.length === 0 && offered.length > 0) void warnOfRejection(offered, registered);
         options.onRegistered(registered, offer);
         return registered;
       } catch (error) {
