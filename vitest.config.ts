@@ -2,12 +2,27 @@ import { globSync, readFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { fileURLToPath } from "node:url";
 import { defineConfig } from "vitest/config";
+import { SETTINGS } from "./cli/commands/pool-settings.ts";
+import { CRITICAL } from "./cli/project/critical-settings.ts";
+import { unknownNames } from "./src/config/unknown-names.ts";
 import { STAND_INS } from "./test/replica/stand-ins/aliases.ts";
 import { Durations } from "./test/support/durations.ts";
 import { layerOf } from "./test/support/layers.ts";
 import { MAX_TEST_WORKERS } from "./test/support/ports.ts";
 import { Skips } from "./test/support/skips.ts";
 import { SlowestFirst } from "./test/support/slowest-first.ts";
+
+// The commands under test would obey or refuse the caller's own settings, and anything that resembles one.
+const settings = [
+  "TROIKA_TOKEN",
+  "TROIKA_SEAL",
+  "TROIKA_CIRCUITS",
+  "MASTER_URL",
+  ...CRITICAL,
+  ...SETTINGS.map(([name]) => name),
+];
+for (const name of settings) delete process.env[name];
+for (const { name, meant } of unknownNames(process.env, settings)) if (meant) delete process.env[name];
 
 // Share Node's compile cache among all test processes and their children.
 process.env.NODE_COMPILE_CACHE ??= fileURLToPath(new URL("node_modules/.cache/node", import.meta.url));

@@ -3,6 +3,7 @@ import { proofSystemOf } from "../../src/api/circuit-text.ts";
 import type { BuiltInCircuit, CircuitResponse, RegisteredCircuit } from "../../src/api/circuits.ts";
 import { duration } from "../../src/api/quantities.ts";
 import { declarationOf } from "../../src/proofs/inputs/input-list.ts";
+import { rootOf } from "../../src/proofs/inputs/signal-input.ts";
 import { isVerified } from "../../src/proofs/systems/catalog.ts";
 import { fileSize } from "../../src/util/bytes.ts";
 import { shellWord } from "../../src/util/shell.ts";
@@ -17,15 +18,20 @@ export function signalOrigin({
   return equals === undefined ? `${name} (from the ${from ?? "prover"})` : `${name} (always ${equals})`;
 }
 
-/** Returns example arguments for `troika` that submit a task for the circuit. */
-export function submitExample(circuit: RegisteredCircuit): string {
+/**
+ * Returns example arguments for `troika` that submit a task for the circuit.
+ * @param publicInputs A sealed task reveals these, so they must come from this machine, not from the cluster.
+ */
+export function submitExample(circuit: RegisteredCircuit, publicInputs: readonly string[] = []): string {
   const { name, system, artifacts = {}, witness_only, sealed_only } = circuit;
   const guestInput = "parent_elf" in artifacts ? "--after block-1=TASK_ID" : "'{}' --file data=input.bin";
   const input = system === "noir" ? "@Prover.toml" : "@input.json";
+  const roots = [...new Set(publicInputs.map(rootOf))].join();
   return [
     `submit ${shellWord(name)} ${"program_vkey" in circuit ? guestInput : input}`,
     ...(witness_only ? ["--file witness=witness.wtns"] : []),
     ...(sealed_only ? ["--seal age1…"] : []),
+    ...(sealed_only && roots !== "" ? [`--public ${shellWord(roots)}`] : []),
   ].join(" ");
 }
 

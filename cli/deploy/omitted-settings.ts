@@ -1,4 +1,5 @@
 /** Keeps a deployment from weakening a cluster through a setting that is missing or in the wrong place. */
+import { dirname } from "node:path";
 import { Problem } from "../../process/problem.ts";
 import { dataSettingsIn, weakened } from "../../src/config/data-settings.ts";
 import type { Settings } from "../../src/config/unknown-names.ts";
@@ -10,6 +11,7 @@ import {
   outsideVars,
   refuseMisplaced,
 } from "../project/critical-settings.ts";
+import { devVarsFile, readVariables } from "../project/variable-files.ts";
 import type { DeployTarget } from "./deploy-target.ts";
 import type { Deployed } from "./deployed.ts";
 import type { Layout } from "./layout.ts";
@@ -22,6 +24,14 @@ function variablesAfter({ vars, keepsVars }: DeployTarget, script: Deployed | un
   return { ...(keepsVars && script?.vars), ...vars };
 }
 
+/** Lists the settings whose omission from `given` would share more or keep less than `before` does. */
+function omittedFrom(given: Settings, before: Settings, secrets: readonly string[] = []): string {
+  return weakened(dataSettingsIn(before), dataSettingsIn(given))
+    .filter((name) => !(name in given) && !secrets.includes(name))
+    .map((name) => `${name} = "${before[name]}"`)
+    .join("\n");
+}
+
 /** @param own The deployed Worker, unless it is new or this is a dry run. */
 export function requireSettingsInPlace(target: DeployTarget, own: Deployed | undefined): void {
   const places = {
@@ -29,7 +39,14 @@ export function requireSettingsInPlace(target: DeployTarget, own: Deployed | und
     ...inEnvironment(),
     "in a .env file": target.ambient,
   };
-  refuseMisplaced(variablesAfter(target, own), sectionOf(target), places, own?.secrets);
+  const given = variablesAfter(target, own);
+  refuseMisplaced(given, sectionOf(target), places, own?.secrets);
+  const local = devVarsFile(dirname(target.path), target.environment);
+  const lines = omittedFrom(given, readVariables(local) ?? {}, own?.secrets);
+  if (lines !== "")
+    throw new Problem(
+      `Some settings are only in ${local}, which isn't deployed, and their defaults would expose or delete data. Nothing was deployed. Add them ${sectionOf(target)}, with these values or the ones that you want:\n\n${lines}`,
+    );
 }
 
 /** Throws if the top level makes a critical choice that an existing environment doesn't make. */
@@ -48,14 +65,10 @@ export function requireOwnChoices(target: DeployTarget, own: Deployed | undefine
 /** Throws if the deployment would share more or keep less than a running script, without saying so. */
 export function requireNoWeakerDefault(target: DeployTarget, { existing }: Layout): void {
   for (const [script, deployed] of existing) {
-    const given = variablesAfter(target, deployed);
-    const dropped = weakened(dataSettingsIn(deployed.vars), dataSettingsIn(given)).filter(
-      (name) => !(name in given),
-    );
-    if (dropped.length === 0 || deployed.replicas.length === 0) continue;
-    const lines = dropped.map((name) => `${name} = "${deployed.vars[name]}"`);
+    const lines = omittedFrom(variablesAfter(target, deployed), deployed.vars);
+    if (lines === "" || deployed.replicas.length === 0) continue;
     throw new Problem(
-      `${script} runs with settings that this deployment omits, and their defaults would expose or delete data. Nothing was deployed. Add them ${sectionOf(target)}, with these values or the ones that you want:\n\n${lines.join("\n")}`,
+      `${script} runs with settings that this deployment omits, and their defaults would expose or delete data. Nothing was deployed. Add them ${sectionOf(target)}, with these values or the ones that you want:\n\n${lines}`,
     );
   }
 }

@@ -25,6 +25,12 @@ export function readVariables(path: string): NodeJS.Dict<string> | undefined {
   return parseEnv(text);
 }
 
+/** Returns the path of an environment's local settings, which may not exist. */
+export function devVarsFile(directory: string, environment: string | undefined): string {
+  const own = join(directory, `.dev.vars.${environment}`);
+  return environment && existsSync(own) ? own : join(directory, ".dev.vars");
+}
+
 export function readDotenv(directory: string): NodeJS.Dict<string> {
   return { ...readVariables(join(directory, ".env")), ...readVariables(join(directory, ".env.local")) };
 }

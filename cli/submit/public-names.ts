@@ -39,7 +39,9 @@ export async function publicNames(
 ): Promise<readonly string[]> {
   const needed = new Set(inputsAmong(circuit.signals ?? []).map(rootOf));
   if (flag === undefined && needed.size === 0) return [];
-  const usual = [`${name}.circom`, `circuits/${name}.circom`, `target/${name}.json`];
+  // A circuit's name often has a version that its source lacks, as in `spend-v1`.
+  const stems = [name, name.replace(/[._-]v\d[\d.]*$/, "")];
+  const usual = stems.flatMap((stem) => [`${stem}.circom`, `circuits/${stem}.circom`, `target/${stem}.json`]);
   const file = flag === undefined ? usual.find(existsSync) : /^@(.+)/s.exec(flag)?.[1];
   const names =
     file === undefined

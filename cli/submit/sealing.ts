@@ -50,7 +50,7 @@ export function withSealFlags(command: Command): Command {
       )
       .option(
         "--public <names|@file>",
-        "with --seal: the public inputs, or the circuit's .circom file, Noir program or definition; by default CIRCUIT.circom, circuits/CIRCUIT.circom or target/CIRCUIT.json",
+        "with --seal: the public inputs, or the circuit's .circom file, Noir program or definition; by default CIRCUIT.circom, circuits/CIRCUIT.circom or target/CIRCUIT.json, also without a suffix like -v1",
       )
       .option(
         "--result-to <recipient>",

@@ -13,9 +13,11 @@ export interface UnknownName {
 
 /** Returns the setting that a name resembles, even behind `TROIKA_` or with another unit of time. */
 function meantBy(name: string, known: readonly string[]): string | undefined {
+  // Other programs name a directory after their subject, as in `RAPIDSNARK_DIR`.
+  const fitting = known.filter((setting) => !name.endsWith("_DIR") || setting.endsWith("_DIR"));
   const bare = name.replace(/^TROIKA_/i, "");
   const forms = [name, bare, ...(UNIT.test(bare) ? [bare.replace(UNIT, "_MS"), bare.replace(UNIT, "")] : [])];
-  return forms.map((form) => nearMiss(form, known)).find((meant) => meant !== undefined);
+  return forms.map((form) => nearMiss(form, fitting)).find((meant) => meant !== undefined);
 }
 
 export function unknownNames(given: Settings, known: readonly string[]): readonly UnknownName[] {

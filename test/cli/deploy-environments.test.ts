@@ -155,6 +155,30 @@ test.for([SKIP, "--dry-run"])("deploy %s refuses a setting that wouldn't reach t
   await attempt({}, flag);
 });
 
+test.for([SKIP, "--dry-run"])(
+  "deploy %s refuses to protect less than .dev.vars by omission",
+  async (flag) => {
+    configure(STAGING);
+    const refusal = /only in .*\.dev\.vars.*vars\] in .*wrangler.toml.*TENANTS = "separate"/s;
+    writeFileSync(join(root, ".dev.vars"), "TENANTS=separate");
+    await expect(attempt({}, flag)).rejects.toThrow(refusal);
+    writeFileSync(join(root, ".dev.vars"), "RETENTION_MS=7776000000");
+    await expect(attempt({}, flag)).rejects.toThrow('RETENTION_MS = "7776000000"');
+    writeFileSync(join(root, ".dev.vars"), "RETENTION_MS=1000\nEVENT_RETENTION=5");
+    writeFileSync(join(root, ".dev.vars.staging"), "TENANTS=separate");
+    await expect(attempt({}, flag, "--env", "staging")).rejects.toThrow(refusal);
+    expect(uploads).toEqual([]);
+
+    await attempt({}, flag);
+    writeFileSync(join(root, ".dev.vars"), "TENANTS=separate");
+    for (const choice of ["separate", "shared"]) {
+      configure(`vars.TENANTS = "${choice}"`);
+      await attempt({}, flag);
+    }
+    expect(uploads).toHaveLength(3);
+  },
+);
+
 test("a first deployment creates nothing for a bad flag, or for another spelling of --dry-run", async () => {
   configure(BUCKET);
   const wrangler = async (given: readonly string[]) => {

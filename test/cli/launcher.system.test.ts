@@ -131,6 +131,30 @@ test(
   },
 );
 
+test("a failed sample task is a warning for start, and an error for the demo", LONG, async () => {
+  const flags = ["--state", join(state, "sample"), "--port", String(port), "--replicas", "1"];
+  const { circuits, tasks } = createClient({ url: `http://localhost:${port}` });
+  const pausing = troika("start", ...flags, "--no-pool");
+  await prints(pausing, "no pool");
+  await circuits.pause("merkle");
+  pausing.process.kill("SIGTERM");
+  await pausing.exit;
+
+  async function withCanceledSample(name: string): Promise<Command> {
+    const command = troika(name, ...flags, "--threads", "1");
+    await prints(command, "a Merkle proof over");
+    await tasks.cancel(/accepted +task (\S+),/.exec(command.output())?.[1] ?? "");
+    return command;
+  }
+  expect(await (await withCanceledSample("demo")).exit).toBe(1);
+  const started = await withCanceledSample("start");
+  await prints(started, "curl");
+  expect(started.output()).toMatch(/warning +The sample task .* didn't complete/);
+  await circuits.resume("merkle");
+  const { task_id } = await tasks.submitMerkle({ leaves: ["0x12"] });
+  expect(await tasks.wait(task_id)).toMatchObject({ status: "completed" });
+});
+
 test("a wrong flag prints an error and the usage, and exits with 2", async () => {
   const { code, output } = await run("demo", "--replicas", "two");
   expect(code).toBe(2);

@@ -3,6 +3,7 @@ import { appendFileSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFil
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import { refuseNearMisses } from "../../cli/commands/pool-settings.ts";
 import { validateConfiguration } from "../../cli/deploy/settings.ts";
 import { localConfiguration } from "../../cli/project/local-configuration.ts";
 import { unknownSettings } from "../../src/config/unknown-settings.ts";
@@ -81,7 +82,7 @@ test("start refuses a critical setting that is empty, or that it wouldn't read",
   await expect(start()).rejects.toThrow("TENANTS is empty");
   writeFileSync(join(root, ".dev.vars"), "TENANTS=separate");
   writeFileSync(join(root, ".env"), "EVENT_RETENTION=5");
-  await expect(start()).rejects.toThrow("EVENT_RETENTION is set in a .env file");
+  await expect(start()).rejects.toThrow(/EVENT_RETENTION is set in a .env file.* in wrangler.toml instead/);
   rmSync(join(root, ".env"));
   vi.stubEnv("TROIKA_INPUT_RETENTION", "until-deleted");
   await expect(start()).rejects.toThrow("TROIKA_INPUT_RETENTION is set in the environment");
@@ -137,4 +138,10 @@ test("pool refuses an address for metrics that it wouldn't serve", async () => {
   await expect(troika("pool", "--metrics-host", "127.0.0.1", "--url", "nowhere")).rejects.toThrow(
     "--metrics-host requires --metrics-port",
   );
+});
+
+test("another program's directory isn't taken for a pool's setting", () => {
+  expect(() => refuseNearMisses({ RAPIDSNARK_DIR: "/opt/rapidsnark", CIRCUITS_DIR: "build" })).not.toThrow();
+  expect(() => refuseNearMisses({ ARTIFACT_DIR: "cache" })).toThrow("Use ARTIFACTS_DIR");
+  expect(() => refuseNearMisses({ RAPIDSNARK_BIN: "prover" })).toThrow("Use RAPIDSNARK");
 });

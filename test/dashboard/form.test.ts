@@ -21,7 +21,7 @@ import {
   type Json,
   type RecordField,
 } from "../../src/dashboard/model/schema.ts";
-import { bodyFieldOf, isOption } from "../../src/dashboard/model/submission.ts";
+import { bodyFieldOf, inputErrors, isOption } from "../../src/dashboard/model/submission.ts";
 import { circuits } from "../../src/proofs/built-in/index.ts";
 import { ExactNumber } from "../../src/util/exact-numbers.ts";
 import { isObject } from "../../src/util/objects.ts";
@@ -273,3 +273,15 @@ test.each([[['["0x01", "0x02"]']], [["[", '  "0x01",', '  "0x02"', "]"]], [[" 0x
     expect(read(draftOf(field, lines)).value).toEqual(["0x01", "0x02"]);
   },
 );
+
+test("the form asks for a bus as one list if it was registered without its fields", () => {
+  const circuit = {
+    source: "registered",
+    system: "groth16",
+    signals: [{ name: "fee", count: 2, from: "input" }],
+    inputs: ["fee.price", "fee.count", "line.price"].map((name) => ({ name, count: 1 })),
+  } as RegisteredCircuit;
+  const input = bodyFieldOf(circuit).properties.find(({ name }) => name === "input")?.field as RecordField;
+  expect(input.names).toEqual(["fee", "line.price", ""]);
+  expect(inputErrors(circuit, { input: { "line.price": 1 } }, [])).toMatchObject([{ pointer: "/input/fee" }]);
+});

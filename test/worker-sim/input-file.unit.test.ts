@@ -20,3 +20,20 @@ test("large numbers in an input file stay exact for gnark, and are rejected rath
   ).rejects.toThrow("differs");
   await expect(withInputFile({ Root: LARGE }, path)).rejects.toThrow("decimal string");
 });
+
+test("a command receives a bus once, whichever forms the inline input and the file have", async () => {
+  const directory = mkdtempSync(join(tmpdir(), "troika-input-"));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const fields = ["p.x", "p.y"].map((name) => ({ name, count: 1 }));
+  function merge(inline: Record<string, unknown>, file: object) {
+    writeFileSync(join(directory, "input.json"), JSON.stringify({ ...file, s: 3 }));
+    return withInputFile(inline, join(directory, "input.json"), false, fields);
+  }
+  const formsOf = (y: number) => [{ p: [1, y] }, { p: { y, x: 1 } }, { "p.x": 1, "p.y": y }];
+  for (const inline of formsOf(2)) {
+    for (const file of formsOf(2)) expect(await merge(inline, file)).toEqual({ ...inline, s: 3 });
+    for (const file of formsOf(9)) await expect(merge(inline, file)).rejects.toThrow("differs");
+  }
+  expect(await merge({ "p.x": 1 }, { p: [1, 2] })).toEqual({ p: [1, 2], s: 3 });
+  expect(await merge({ "p.x": 1 }, { "p.y": 2 })).toEqual({ "p.x": 1, "p.y": 2, s: 3 });
+});

@@ -57,3 +57,15 @@ test("runPool refuses two sources for its token", async () => {
     "either token or token_file",
   );
 });
+
+test("what only a check reads doesn't let a stale witness through, but a check may have files of its own", () => {
+  const withCheck = (check: readonly string[], job: ProofJob) => () =>
+    checkTaskFiles({ run: ["{witness}"], check } as unknown as Command, circom, job, new Set());
+  for (const name of ["{input}", "{job}"])
+    expect(withCheck([name], jobWith({ s: 5 }, "witness"))).toThrow("input.s would be ignored");
+  for (const name of ["{input}", "{file:input}", "{files}"])
+    expect(withCheck([name], jobWith({}, "witness", "input"))).toThrow("files.input would be ignored");
+  for (const name of ["{file:reference}", "{files}"])
+    expect(withCheck(["{input}", name], jobWith({}, "witness", "reference"))).not.toThrow();
+  expect(withCheck(["{file:reference}"], jobWith({}, "witness"))).toThrow("needs the file reference");
+});

@@ -35,6 +35,11 @@ export function placeholdersOf(
   return names.flatMap((name) => (name === "job" ? ["input", "files"] : name));
 }
 
+/** Like {@link placeholdersOf}, but leaves out the `check` command, because what it reads isn't proved. */
+export function proverPlaceholdersOf(command: Command, circuit: RegisteredCircuit): readonly string[] {
+  return placeholdersOf({ ...command, check: [] }, circuit);
+}
+
 export function taskFileValues(paths: Readonly<Record<string, string>>): Readonly<Record<string, string>> {
   return Object.fromEntries(Object.entries(paths).map(([name, path]) => [TASK_FILE_PREFIX + name, path]));
 }
@@ -97,10 +102,16 @@ export function checkTaskFiles(
       "No task on this worker has had that file yet, so also check its spelling in the provers file.";
     throw new ProverError("files-missing", `${message}. ${advice}`, { fault: "task" });
   }
+  const proverNames = proverPlaceholdersOf(command, circuit);
+  // A check may have files of its own, but the file named `input` is what the task asks to prove.
+  const isRead = (file: string): boolean =>
+    (file === "input" ? proverNames : names).some(
+      (name) => name === "files" || name === TASK_FILE_PREFIX + file,
+    );
   const reader = {
-    files: names.includes("files") ? ("all" as const) : needed,
-    input: names.includes("input"),
-    witness: names.includes("witness"),
+    files: Object.keys(files).filter(isRead),
+    input: proverNames.includes("input"),
+    witness: proverNames.includes("witness"),
     // The provers file may be at fault, so this doesn't count against the task.
     refusal: (file: string) =>
       new ProverError(

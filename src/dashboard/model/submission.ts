@@ -3,9 +3,9 @@
 import type { CircuitView, RegisteredCircuit } from "../../api/circuits.ts";
 import type { FieldError } from "../../api/problem.ts";
 import type { OptionWith } from "../../api/task-options.ts";
-import { declarationOf } from "../../proofs/inputs/input-list.ts";
+import { declarationOf, type ListedInput } from "../../proofs/inputs/input-list.ts";
 import { InvalidField } from "../../proofs/inputs/invalid-field.ts";
-import { declaredValues, readSignals } from "../../proofs/inputs/signal-input.ts";
+import { declaredValues, readSignals, rootOf } from "../../proofs/inputs/signal-input.ts";
 import { factsOf } from "../../proofs/systems/catalog.ts";
 import { pointerTo } from "./form.ts";
 import { duration } from "./format.ts";
@@ -99,6 +99,12 @@ export function inFormWords(error: FieldError, { properties }: ObjectField): Fie
   };
 }
 
+/** Returns a circuit's inputs. The cluster accepts a bus that was registered without its fields only as one list. */
+function inputsOf({ signals = [], inputs = [] }: RegisteredCircuit): readonly ListedInput[] {
+  const stated = new Map(signals.map((signal) => [signal.name, signal]));
+  return [...new Set(inputs.map((input) => stated.get(rootOf(input.name)) ?? input))];
+}
+
 /**
  * Checks the input against the circuit's list of inputs, which the cluster doesn't do.
  *
@@ -110,14 +116,14 @@ export function inputErrors(
   files: readonly string[],
 ): readonly FieldError[] {
   if (circuit.source !== "registered" || factsOf(circuit.system)?.input !== "signals") return [];
-  const { inputs = [], witness_only } = circuit;
+  const inputs = inputsOf(circuit);
   const errorAt = (name: string, detail: string) => ({
     pointer: pointerTo("/input", name),
     detail: `${name} ${detail}`,
   });
   try {
     const given = declaredValues(readSignals(body.input, "input"), inputs, "input");
-    if (witness_only || files.includes("input") || files.includes("witness")) return [];
+    if (circuit.witness_only || files.includes("input") || files.includes("witness")) return [];
     return inputs.flatMap(({ name }) => (given.has(name) ? [] : errorAt(name, "needs a value")));
   } catch (error) {
     if (!(error instanceof InvalidField)) throw error;
@@ -139,7 +145,9 @@ export function ignoredOptions(body: JsonObject): readonly string[] {
  * Builds the fields for a registered circuit. It has no JSON Schema, so we use the inputs and public signals
  * in its definition.
  */
-function registeredFields({ system, signals = [], inputs = [] }: RegisteredCircuit): readonly Property[] {
+function registeredFields(circuit: RegisteredCircuit): readonly Property[] {
+  const { system, signals = [] } = circuit;
+  const inputs = inputsOf(circuit);
   const facts = factsOf(system);
   const isProgram = facts?.states === "public-values";
   const fromInput = new Set(signals.filter(({ from }) => from === "input").map(({ name }) => name));

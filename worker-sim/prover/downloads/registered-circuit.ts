@@ -4,7 +4,8 @@ import { basename } from "node:path";
 import * as z from "zod";
 import { identifier } from "../../../src/api/fields.ts";
 import { parseExactJson } from "../../../src/api/json-file.ts";
-import { elementNames } from "../../../src/proofs/inputs/signal-input.ts";
+import type { ListedInput } from "../../../src/proofs/inputs/input-list.ts";
+import { elementNames, rootOf } from "../../../src/proofs/inputs/signal-input.ts";
 import { factsOf } from "../../../src/proofs/systems/catalog.ts";
 import { fileExtension } from "../../../src/proofs/systems/fields.ts";
 import type { Abi } from "../../../src/proofs/systems/noir/abi.ts";
@@ -81,6 +82,11 @@ export interface CircuitJob extends ThreadJob {
   readonly curve?: string | undefined;
 }
 
+/** Returns the fields of the input buses whose names are known, in circom's order. */
+export function busFieldsOf({ inputs, signals }: RegisteredCircuit): readonly ListedInput[] {
+  return (inputs ?? signals).flatMap(({ name, count = 1 }) => (name === rootOf(name) ? [] : { name, count }));
+}
+
 export function threadJobOf(circuit: RegisteredCircuit, job: ProofJob, files?: CircuitFiles): CircuitJob {
   const inputs = new Set(elementNames(circuit.signals.filter(({ from }) => from !== undefined)));
   const expected = elementNames(circuit.signals).map((name, i) => ({
@@ -95,6 +101,7 @@ export function threadJobOf(circuit: RegisteredCircuit, job: ProofJob, files?: C
     ...(files && { files }),
     wasm_sha256: circuit.artifacts.wasm?.sha256,
     inputs: circuit.inputs,
+    bus_fields: busFieldsOf(circuit),
     curve: circuit.verifying_key?.curve,
     expected,
   };

@@ -7,8 +7,8 @@ import type { RegisteredCircuit } from "./registered-circuit.ts";
 
 /** What a prover reads of a task. */
 export interface Reader {
-  /** The files that it reads by name, or all of them. */
-  readonly files: readonly string[] | "all";
+  /** The names of the files that it reads. */
+  readonly files: readonly string[];
   /** Whether it reads the input itself. For signals, that includes the file named `input`. */
   readonly input: boolean;
   /** Whether it reads a witness, which is the task's own, or else is calculated from the input. */
@@ -48,7 +48,7 @@ function privateInputOf(
 /** @throws {ProverError} If the prover would ignore one of the task's files, parents or private inputs. */
 export function requireAllRead(reader: Reader, circuit: RegisteredCircuit, job: ProofJob): void {
   const files = Object.keys(job.files ?? {});
-  const unnamed = files.filter((name) => reader.files !== "all" && !reader.files.includes(name));
+  const unnamed = files.filter((name) => !reader.files.includes(name));
   if (reader.witness && !reader.input && files.includes("witness")) {
     const name = privateInputOf(circuit, job);
     const ignored = unnamed.includes("input") ? "files.input" : name && `input.${name}`;

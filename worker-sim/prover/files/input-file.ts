@@ -4,10 +4,13 @@ import { createReadStream } from "node:fs";
 import { readFile, stat } from "node:fs/promises";
 import { isDeepStrictEqual } from "node:util";
 import { parseExactJson, parseJson } from "../../../src/api/json-file.ts";
+import type { ListedInput } from "../../../src/proofs/inputs/input-list.ts";
 import { InvalidField } from "../../../src/proofs/inputs/invalid-field.ts";
 import {
+  declaredValues,
   readSignals,
   refuseOverlap,
+  rootOf,
   type SignalValues,
   withQuotedIntegers,
 } from "../../../src/proofs/inputs/signal-input.ts";
@@ -30,15 +33,33 @@ export async function readInputFile(path: string, parse = parseJson, what = "is 
   }
 }
 
+/** Splits each bus that `signals` has as a flat list, if `other` has it by its fields. */
+function splitLike(
+  other: SignalValues,
+  signals: SignalValues,
+  busFields: readonly ListedInput[],
+  field: string,
+): SignalValues {
+  const roots = new Set(busFields.flatMap(({ name }) => (other.has(name) ? rootOf(name) : [])));
+  const flat = new Map(signals.entries().filter(([name]) => roots.has(name)));
+  const rest = signals.entries().filter(([name]) => !roots.has(name));
+  return new Map([...rest, ...declaredValues(flat, busFields, field)]);
+}
+
 /**
  * Merges the inline signals with those in the file. The file may be a complete `input.json`, so public
- * signals may appear in both.
+ * signals may appear in both, and a bus may have a different form in each.
  *
  * @throws {InvalidField} If the file's signals are invalid, or conflict with the inline ones.
  */
-export function mergeSignals(inline: SignalValues, file: unknown): SignalValues {
-  const signals = new Map(readSignals(file, FIELD));
-  for (const [name, values] of inline) {
+export function mergeSignals(
+  inline: SignalValues,
+  file: unknown,
+  busFields: readonly ListedInput[] = [],
+): SignalValues {
+  const inFile = readSignals(file, FIELD);
+  const signals = new Map(splitLike(inline, inFile, busFields, FIELD));
+  for (const [name, values] of splitLike(inFile, inline, busFields, "input")) {
     const repeated = signals.get(name);
     if (repeated !== undefined && repeated.map(BigInt).join() !== values.map(BigInt).join()) {
       throw new InvalidField(`${FIELD}.${name}`, `differs from input.${name}`);
@@ -54,6 +75,29 @@ function isRounded(value: unknown): boolean {
   return typeof value === "object" && value !== null && Object.values(value).some(isRounded);
 }
 
+type Entries = Record<string, unknown>;
+
+const valueCount = (signals: SignalValues): number => [...signals.values()].flat().length;
+
+/**
+ * Compares each bus that both sides have. If one side has all its values, this deletes it from the other, because a
+ * calculator would reject a second form of the same signal.
+ */
+function dropRepeatedBuses(inline: Entries, file: Entries, busFields: readonly ListedInput[]): void {
+  const partOf = (side: Entries, root: string): Entries =>
+    Object.fromEntries(Object.entries(side).filter(([name]) => rootOf(name) === root));
+  for (const root of new Set(busFields.map(({ name }) => rootOf(name)))) {
+    const [own, filed] = [partOf(inline, root), partOf(file, root)];
+    if (Object.keys(own).length === 0 || Object.keys(filed).length === 0 || isDeepStrictEqual(own, filed))
+      continue;
+    const [given, quoted] = [readSignals(withQuotedIntegers(own), "input"), withQuotedIntegers(filed)];
+    const total = valueCount(mergeSignals(given, quoted, busFields));
+    if (valueCount(given) === total) for (const name of Object.keys(filed)) delete file[name];
+    else if (valueCount(readSignals(quoted, FIELD)) === total)
+      for (const name of Object.keys(own)) delete inline[name];
+  }
+}
+
 /**
  * Merges the inline input and the file into one object, for a command that calculates the witness itself and
  * may have its own format for values.
@@ -65,14 +109,17 @@ export async function withInputFile(
   inline: Readonly<Record<string, unknown>>,
   path: string | undefined,
   exact = false,
+  busFields: readonly ListedInput[] = [],
 ): Promise<object> {
   if (path === undefined) return inline;
   try {
     const file = await readInputFile(path, exact ? parseExactJson : parseJson);
     if (typeof file !== "object" || file === null || Array.isArray(file))
       throw new InvalidField(FIELD, "is not an object");
-    const all: Record<string, unknown> = { ...file, ...inline };
-    for (const [name, value] of Object.entries(file)) {
+    const [own, filed]: [Entries, Entries] = [{ ...inline }, { ...file }];
+    dropRepeatedBuses(own, filed, busFields);
+    const all = { ...filed, ...own };
+    for (const [name, value] of Object.entries(filed)) {
       if (!exact && isRounded(value))
         throw new InvalidField(
           `${FIELD}.${name}`,
