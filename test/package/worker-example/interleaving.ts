@@ -260,7 +260,7 @@ test(`each order ends once, and nothing of an erased user remains (seed ${given.
   }
   expect((await done(put(newOrder("user-a"), { TROIKA: DOWN }))).code).toBe(503);
   expect(await rows("SELECT id FROM endings GROUP BY tag, id HAVING count(*) > 1")).toEqual([]);
-  expect(leaks).toEqual([]);
+  expect(leaks, "submitted after an erasure").toEqual([]);
   expect(logged).not.toEqual([]);
   expect(logged.filter((line) => line.includes("user-"))).toEqual([]);
   expect(await exported()).not.toContain("user-");

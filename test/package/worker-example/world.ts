@@ -18,7 +18,7 @@ export const given = bindings as Env & {
 export const scheduler = new Scheduler(given.SEED);
 export const chance = (percent: number): boolean => scheduler.below(100) < percent;
 export const world = { url: "", has_faults: false, circuit: given.CIRCUIT };
-/** The tags of submissions that began after their user was erased. */
+/** The tags of submissions whose user had already been erased when their job last consulted D1. */
 export const leaks: string[] = [];
 
 export const rows = async (query: string) =>
@@ -39,6 +39,10 @@ export async function control(path: string): Promise<string> {
   return text;
 }
 
+interface Job {
+  erased: readonly string[];
+}
+
 async function mayFail(): Promise<void> {
   if (world.has_faults && chance(2)) throw new Error("Network connection lost.");
   if (world.has_faults && chance(1)) await scheduler.die();
@@ -52,20 +56,25 @@ async function unreliably<Value>(call: () => Promise<Value>): Promise<Value> {
   return value;
 }
 
-function unreliable(real: D1PreparedStatement): object {
+function unreliable(real: D1PreparedStatement, job: Job): object {
+  const call = (query: () => Promise<unknown>) =>
+    unreliably(async () => {
+      job.erased = await erasedTags();
+      return query();
+    });
   return {
     real,
-    bind: (...values: unknown[]) => unreliable(real.bind(...values)),
-    first: (column: string) => unreliably(() => real.first(column)),
-    raw: () => unreliably(() => real.raw()),
-    run: () => unreliably(() => real.run()),
+    bind: (...values: unknown[]) => unreliable(real.bind(...values), job),
+    first: (column: string) => call(() => real.first(column)),
+    raw: () => call(() => real.raw()),
+    run: () => call(() => real.run()),
   };
 }
 
-async function callCluster(url: string, { method, headers, body }: RequestInit): Promise<Response> {
+async function callCluster(job: Job, url: string, { method, headers, body }: RequestInit): Promise<Response> {
   const { pathname, search } = new URL(url);
   if (String(body).includes("envelope"))
-    leaks.push(...(await erasedTags()).filter((tag) => String(body).includes(tag)));
+    leaks.push(...job.erased.filter((tag) => String(body).includes(tag)));
   return unreliably(async () => {
     // We drop the client's timeout, because a job may be paused for long.
     const response = await fetch(`${world.url}${pathname}${search}`, { method, headers, body });
@@ -74,15 +83,16 @@ async function callCluster(url: string, { method, headers, body }: RequestInit):
 }
 
 export function environment(): Env {
+  const job: Job = { erased: [] };
   const isLockedOut = world.has_faults && chance(5);
   return {
     ...given,
     ...(isLockedOut && { TROIKA_TOKEN: chance(50) ? "wrong" : "line\nbreak" }),
     CIRCUIT: world.circuit,
-    TROIKA: { fetch: callCluster },
+    TROIKA: { fetch: callCluster.bind(undefined, job) },
     DB: {
       // The seed must decide every order.
-      prepare: (query: string) => unreliable(given.DB.prepare(query.replace("random()", "rowid"))),
+      prepare: (query: string) => unreliable(given.DB.prepare(query.replace("random()", "rowid")), job),
       batch: (batch: { real: D1PreparedStatement }[]) =>
         unreliably(() => given.DB.batch(batch.map(({ real }) => real))),
     },
