@@ -1,5 +1,5 @@
 // Preload this file to print each ES module that a thread loads with `require`, along with its exports.
-// Node 24 aborts the process if a thread is terminated while it requires one that has a default export.
+// Node 26.15 aborts the process if a thread is terminated while it requires one that has a default export.
 const fs = require("node:fs");
 const Module = require("node:module");
 const types = require("node:util/types");
