@@ -173,7 +173,9 @@ test("wrong multiples are dropped without a fallback to snarkjs", async () => {
 
 test("a thread's corrupted calculator isn't blamed on an accelerator", async () => {
   const prove = await open(["derived", "ifma"]);
-  const events = await prove((_, { original_wasm }) => (original_wasm ? PROVED : { type: "miscalculated" }));
+  const events = await prove((_, { original_wasm }) =>
+    original_wasm ? PROVED : { ...UNPROVED, is_miscalculated: true },
+  );
   expect(events).toEqual(["derived+ifma", "plain", "proved"]);
 });
 

@@ -7,6 +7,7 @@ import { stat } from "node:fs/promises";
 import { isProvedByPool } from "../../src/proofs/systems/catalog.ts";
 import type { ProofJob } from "../contract/proof-job.ts";
 import type { Proved, ProveOptions } from "../contract/prover.ts";
+import { RunningWork } from "../contract/running-work.ts";
 import { ProverError } from "../failures/prover-error.ts";
 import type { WorkerProblem } from "../machine/problems.ts";
 import { filesOf, type RegisteredCircuit, threadJobOf } from "../prover/downloads/registered-circuit.ts";
@@ -40,8 +41,7 @@ export function provesFromWitness({ system, artifacts }: RegisteredCircuit): boo
 export function createWitnessProver(options: WitnessProverOptions): WitnessProver {
   const { entries, threads, cache, env, log, failed_outputs, spectator, trust = FULL_TRUST } = options;
   const served = new Map<string, readonly [RegisteredCircuit, WitnessEntry]>();
-  const closing = new AbortController();
-  const running = new Set<Promise<unknown>>();
+  const attempts = new RunningWork();
   for (const [circuit, { witness, folder }] of entries)
     for (const { reason } of findRelativePaths(witness, folder)) log?.(reason, { circuit }, "warn");
 
@@ -163,14 +163,12 @@ export function createWitnessProver(options: WitnessProverOptions): WitnessProve
     prove(job, given = {}) {
       const own = served.get(job.circuit);
       if (own === undefined) return threads.prove(job, given);
-      const signal = AbortSignal.any([given.signal ?? closing.signal, closing.signal]);
-      const proving = cache.attempt((directory) => proveIn(directory, own, job, { ...given, signal }));
-      running.add(proving);
-      return proving.finally(() => running.delete(proving));
+      return attempts.run(given.signal, (signal) =>
+        cache.attempt((directory) => proveIn(directory, own, job, { ...given, signal })),
+      );
     },
     async close() {
-      closing.abort();
-      await Promise.allSettled(running);
+      await attempts.close();
       await threads.close();
     },
   };

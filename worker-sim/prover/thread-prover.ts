@@ -1,12 +1,12 @@
 // Runs proofs in worker threads, so that the main thread can keep sending heartbeats, and a crash affects
 // only one proof. Each thread proves one task at a time. Requires Node.
 
-import { setMaxListeners } from "node:events";
 import { circuitsOf } from "../../src/proofs/built-in/index.ts";
 import { noop } from "../../src/proofs/built-in/noop/circuit.ts";
 import type { ArtifactCache } from "../artifacts/cache.ts";
 import { type ProofJob, parseSecrets, witnessInput } from "../contract/proof-job.ts";
 import type { Proved, Prover } from "../contract/prover.ts";
+import { RunningWork } from "../contract/running-work.ts";
 import { ProverError } from "../failures/prover-error.ts";
 import { type ConfirmsWrongWitness, diagnosingProver } from "./dispatch/diagnosis.ts";
 import { type BuiltInOptions, startThreads, type Threads } from "./dispatch/threads.ts";
@@ -85,22 +85,8 @@ export function createProver({
     started.assist(order.operation === "write-witness" ? withLog(order) : order, signal);
   const proveOrBlame = confirmsWrongWitness && diagnosingProver({ run, forget }, confirmsWrongWitness);
   const proveWithChoice = createProverChoice(triesBuiltIn, choiceOptions);
-  const shutdown = new AbortController();
-  setMaxListeners(0, shutdown.signal);
-  const programs = new Set<Promise<unknown>>();
+  const programs = new RunningWork();
   const proveNoir = createNoirProver(assist, cores);
-
-  /**
-   * Runs a native program and tracks it, so that `close` can stop it and wait for its files to be removed.
-   */
-  function withProgram<Result>(
-    start: (signal: AbortSignal) => Promise<Result>,
-    signal: AbortSignal = shutdown.signal,
-  ): Promise<Result> {
-    const proving = start(AbortSignal.any([signal, shutdown.signal]));
-    programs.add(proving);
-    return proving.finally(() => programs.delete(proving));
-  }
 
   async function threadJob(job: ProofJob, taskFiles: TaskFiles | undefined): Promise<ThreadJob> {
     const { circuit: name, task_id, attempt = 1, input, max_runtime_ms } = job;
@@ -142,7 +128,7 @@ export function createProver({
       if (job.files !== undefined && files === undefined) {
         if (own !== undefined) requireAllRead(BUILT_IN_READER, own, job);
         if (cache === undefined) throw new ProverError("files-missing", "this prover cannot download files");
-        const abortSignal = AbortSignal.any([signal ?? shutdown.signal, shutdown.signal]);
+        const abortSignal = AbortSignal.any([signal ?? programs.signal, programs.signal]);
         return cache.attempt(async (directory) => {
           const hashes = new Map<string, string>();
           const fetched = await fetchTaskFiles(cache, job, directory, abortSignal, turn, hashes);
@@ -158,9 +144,8 @@ export function createProver({
       }
       if (own?.system === "noir" && cache !== undefined) {
         const order = { ...noirJobOf(own, job, await filesOf(own, cache), files), offTheClock };
-        return withProgram(
-          (abortSignal) => cache.attempt((directory) => proveNoir(order, directory, abortSignal)),
-          signal,
+        return programs.run(signal, (either) =>
+          cache.attempt((directory) => proveNoir(order, directory, either)),
         );
       }
       const order = { ...(await threadJob(job, files)), offTheClock };
@@ -170,7 +155,7 @@ export function createProver({
           order,
           zkeySha256: own?.artifacts.zkey?.sha256,
           witnessSha256: order.task_files && hashes?.get("witness"),
-          signal: signal ?? shutdown.signal,
+          signal: signal ?? programs.signal,
           beforeSnarkjs,
         }) ?? run(order, signal, beforeSnarkjs));
         if (response.type !== "proved") throw new Error(`a thread returned ${response.type}`);
@@ -179,13 +164,12 @@ export function createProver({
       }
       const natively =
         rapidsnark &&
-        (() => withProgram((abortSignal) => proveNatively(rapidsnark, assist, order, abortSignal), signal));
+        (() => programs.run(signal, (either) => proveNatively(rapidsnark, assist, order, either)));
       return proveWithChoice(order, { inThread, natively });
     },
     assist,
     async close() {
-      shutdown.abort();
-      await Promise.allSettled(programs);
+      await programs.close();
       await close();
     },
   };

@@ -172,10 +172,10 @@ export const prover: readonly Mutation[] = [
   },
   {
     id: "failure-confirmed-for-all",
-    fault: "after one wrong witness, snarkjs checks no other failure of the built-in prover",
+    fault: "a failure of the built-in prover counts as confirmed before snarkjs has checked it",
     file: DISPATCH,
     before: "confirmed.has(job.task_id)",
-    after: "confirmed.size > 0",
+    after: "true",
     killer: test(
       "test/prover/groth16/invalid-proofs.test.ts",
       "a failed proof is double-checked with snarkjs only once per task, unless that check is interrupted",

@@ -45,8 +45,8 @@ export const witness: readonly Mutation[] = [
     id: "different-failures-blame-witness",
     fault: "a machine that corrupts its proofs rejects a right witness",
     file: "worker-sim/prover/dispatch/dispatch.ts",
-    before: "other.fingerprint === made.fingerprint",
-    after: "true",
+    before: " || other.fingerprint !== made.fingerprint",
+    after: "",
     killer: test(
       WRONG,
       "$protocol on $curve: corrupted proofs are blamed on the machine rather than the witness",

@@ -12,8 +12,8 @@ import { CURVE_NAMES } from "../../../prover/common/curve-parameters.ts";
 import { loadWitness } from "../../../prover/common/reading.ts";
 import { readProvingKey } from "../../../prover/files/binary-files.ts";
 import { loadKey } from "../../../prover/groth16/key.ts";
+import { isValid } from "../../../prover/runtime/checked.ts";
 import { zkeyOf } from "../../../worker-sim/prover/files/built-in-files.ts";
-import { assertValid } from "../../../worker-sim/prover/thread/assert-valid.ts";
 import { circuitFiles } from "../../circuits/index.ts";
 import { expectAgreement, referenceProof, startSnarkjsWithoutBlinding, WITNESSES } from "./agreement.ts";
 import { closeHelpers, unblindedProof } from "./on-threads.ts";
@@ -46,7 +46,7 @@ test("the proof is valid when a sparse MSM has to copy its full-size scalars in 
   const header = await readProvingKey(zkey);
   const made = await unblindedProof(await loadKey(zkey, header), await loadWitness(witness, header), 2);
   const { proof, publicSignals } = JSON.parse(made);
-  expect(() => assertValid("fitted", header, { proof, public_inputs: publicSignals })).not.toThrow();
+  expect(isValid(header, { proof, public_inputs: publicSignals })).toBe(true);
 }, 600_000);
 
 test("more than 4 GiB of terms reach a helper thread intact", async () => {

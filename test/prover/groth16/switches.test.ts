@@ -12,6 +12,7 @@ import { derive } from "../../../prover/groth16/derivation.ts";
 import { derivationCosts, proofAdditions } from "../../../prover/groth16/domain-costs.ts";
 import { type DomainSizes, loadKey } from "../../../prover/groth16/key.ts";
 import { computeMsms, createWork, msmSizesOf } from "../../../prover/groth16/proof.ts";
+import { isValid } from "../../../prover/runtime/checked.ts";
 import { DERIVED_FORMAT, encodeDerived, readDerived } from "../../../prover/runtime/derived-file.ts";
 import type { DerivedStore } from "../../../prover/runtime/host.ts";
 import { hasDerivedPoints, KeyCache } from "../../../prover/runtime/key-cache.ts";
@@ -21,7 +22,6 @@ import { type Demand, Machine } from "../../../worker-sim/machine/admission-cont
 import { createDispatcher } from "../../../worker-sim/prover/dispatch/dispatch.ts";
 import { startThreads } from "../../../worker-sim/prover/dispatch/threads.ts";
 import { estimateOf } from "../../../worker-sim/prover/memory-estimate.ts";
-import { assertValid } from "../../../worker-sim/prover/thread/assert-valid.ts";
 import { witnessOf } from "../../../worker-sim/prover/thread/job-witness.ts";
 import type { ThreadResponse } from "../../../worker-sim/prover/thread-job.ts";
 import { CIRCUITS, circuitFiles, recorded } from "../../circuits/index.ts";
@@ -483,5 +483,5 @@ async function expectValidProof(loaded: LoadedKey, shapes: typeof files): Promis
   const values = await loadWitness(file, loaded.header);
   const { proof } = proveUnchecked(loaded, values, { cores: () => 1, offer() {} });
   const made = { proof, public_inputs: publicSignalsOf(values, loaded.header.verifying_key.nPublic) };
-  expect(() => assertValid("shapes", loaded.header, made)).not.toThrow();
+  expect(isValid(loaded.header, made)).toBe(true);
 }

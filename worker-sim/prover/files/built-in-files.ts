@@ -25,14 +25,8 @@ export function builtInFiles(circuit: string): Record<keyof CircuitFiles, string
   return { wasm: pathOf(`${circuit}/${circuit}.wasm`), zkey: pathOf(`${circuit}/${circuit}.zkey`) };
 }
 
-export function zkeyOf({
-  circuit,
-  files,
-}: {
-  readonly circuit: string;
-  readonly files?: CircuitFiles | undefined;
-}): string {
-  return (files ?? builtInFiles(circuit)).zkey;
+export function zkeyOf(job: { readonly circuit: string; readonly files?: CircuitFiles | undefined }): string {
+  return (job.files ?? builtInFiles(job.circuit)).zkey;
 }
 
 /**
