@@ -82,6 +82,6 @@ export async function warnOfUnknownCircuit(client: Client, circuit: string | und
   if (!circuit) return;
   await client.circuits.get(circuit).catch((error: unknown) => {
     // The command has already succeeded, so any other error is irrelevant.
-    if (hasCode(error, "circuit-unknown")) warn(error.message);
+    if (hasCode(error, "circuit-unknown", "circuit-not-allowed")) warn(error.message);
   });
 }

@@ -32,7 +32,7 @@ async function getOrder(env: Env, tag: string, id: string, hash?: string): Promi
   // The task may have finished before we stored its ID, and then no further message comes.
   if (task_id) await book(env, [task_id]);
   const order = await readOrder(env, tag, id);
-  if (!order) return problem(404, "there is no such order");
+  if (!order) return hash ? problem(410, "the user is being erased") : problem(404, "there is no such order");
   if (hash && hash !== order.hash) return problem(409, "this order has a different input");
   return Response.json({ status: order.status, ...JSON.parse(order.result) });
 }

@@ -26,7 +26,7 @@ export async function confirmOtherCircuits(
     403,
     in_other_circuits
       ? `tasks with this tag remain in other circuits, because ${limit}; erase the tag as an operator, or add those circuits with \`troika token ${token} --rotate --circuits LIST\``
-      : `${limit}, and the cluster didn't confirm that it has no tasks with this tag in other circuits; upgrade the cluster to 0.19.0 or later, or erase the tag as an operator`,
+      : `${limit}, and the cluster didn't confirm that it has no tasks with this tag in other circuits; check that it runs 0.19.0 or later and try again, or erase the tag as an operator`,
   );
 }
 

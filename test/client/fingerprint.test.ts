@@ -163,6 +163,7 @@ test("fingerprint refuses a weak secret, and blames an input that JSON would cha
       kind: "usage",
       message: expect.stringContaining("the fingerprint's secret must be"),
     });
+  await expect(fingerprint(undefined, SECRET)).rejects.toThrow("needs an input");
   for (const input of [{ a: new Map([[1, 2]]) }, { a: Number.NaN }, { a: 2 ** 53 }, new Set([1])])
     await expect(fingerprint(input, SECRET)).rejects.toMatchObject({ kind: "input" });
 });

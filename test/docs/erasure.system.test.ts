@@ -37,7 +37,7 @@ async function eraseAnn(url: string): Promise<void> {
   const cli = async (args: readonly string[]) => (await troika(...args, "--url", url)).output;
   await cli(documented("cancel --tag u-4821"));
   await cli(documented("delete --tag u-4821"));
-  expect(JSON.parse(await cli([...documented("tasks --tag u-4821"), "--json"])).items).toEqual([]);
+  expect(JSON.parse(await cli(["tasks", "--tag", "u-4821", "--json"])).items).toEqual([]);
   const { items } = JSON.parse(await cli([...documented("files"), "--json"]));
   const { file_id } = items.find(({ sha256 }: { sha256: string }) => sha256 === sha256Of("ann-held."));
   expect(await cli(["files"])).toMatch(new RegExp(`${file_id} .* complete +1 hold until`));

@@ -121,6 +121,8 @@ test.for(["pending", "cancelled"])(
 
     expect(await deleteWithCli("--tag", tag)).toContain("remain in other circuits");
     expect(await deleteWithCli("--tag", tag, "--circuit", "new")).toBe("deleted");
+    const excluded = await outcomeOf("delete", "--tag", tag, "--circuit", "old", "--url", cluster.url);
+    expect(excluded.errors).toContain("which excludes old");
     await as("app").tasks.erase(tag);
     expect(await deleteWithCli("--tag", tag)).toBe("deleted");
   },
@@ -156,6 +158,6 @@ test("the router's confirmation is the same whether or not another owner has the
 test("only a limited token needs that confirmation", async () => {
   const tag = randomUUID();
   await submit("app", "new", tag);
-  await expect(withSilentRouter("app-limited").tasks.erase(tag)).rejects.toThrow(/didn't confirm.*upgrade/);
+  await expect(withSilentRouter("app-limited").tasks.erase(tag)).rejects.toThrow(/didn't confirm.*0\.19\.0/);
   await expect(withSilentRouter("app").tasks.erase(tag)).resolves.toBeUndefined();
 });

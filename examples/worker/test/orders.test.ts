@@ -199,6 +199,19 @@ test("an order whose task the cluster has lost can be sent again, but only with 
   expect(await read("ann")).toMatchObject({ status: "completed" });
 });
 
+test("a lost order whose input no longer fits the circuit can be sent with another one", async () => {
+  await putPaused("ann");
+  await deleteAllTasks();
+  expect(await read("ann")).toEqual({ status: "lost" });
+  const changed = through(async (url, init) => {
+    const circuit = await (await env.TROIKA.fetch(url, init)).json<{ inputs: object[] }>();
+    return Response.json({ ...circuit, inputs: [...circuit.inputs, { name: "added", count: 1 }] });
+  });
+  expect([(await put("ann", VALID, changed)).status, (await put("ann", OTHER_VALID)).status]).toEqual([
+    422, 200,
+  ]);
+});
+
 test("erasing a user removes their orders and tasks, but not another user's with the same input", async () => {
   await Promise.all([put("ann-1"), put("bob")]);
   await deliver("ann-1");
@@ -211,7 +224,7 @@ test("erasing a user removes their orders and tasks, but not another user's with
 
 test.for(["GET", "POST"])("an erasure during a submission's %s leaves nothing behind", async (method) => {
   const erasing = during(method, () => erase("ann-1"));
-  expect((await put("ann-1", VALID, erasing)).status).toBe(404);
+  expect((await put("ann-1", VALID, erasing)).status).toBe(410);
   expect(await database()).not.toContain("ann-1");
   expect(await allTasks()).toEqual([]);
 });
@@ -227,14 +240,17 @@ test("an erasure during a slow upload leaves nothing behind", async () => {
     },
     { highWaterMark: 0 },
   );
-  expect((await send("ann-1", "PUT", "/me/orders/1", slow)).status).toBe(404);
+  expect((await send("ann-1", "PUT", "/me/orders/1", slow)).status).toBe(410);
   expect(await database()).not.toContain("ann-1");
   expect(await allTasks()).toEqual([]);
 });
 
 test("the cron completes an erasure that an outage has interrupted", async () => {
-  await put("ann-1");
-  expect((await erase("ann-1", outage)).status).toBe(503);
+  for (const user of ["ann-1", "bob"]) {
+    await put(user);
+    expect((await erase(user, outage)).status).toBe(503);
+  }
+  expect((await put("bob")).status).toBe(410);
   expect(await allTasks()).toHaveLength(1);
   await cron();
   expect(await database()).not.toContain("ann-1");

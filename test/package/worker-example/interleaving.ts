@@ -160,8 +160,10 @@ async function restoreBackup(): Promise<void> {
   await finish();
   await opened("user-revived");
   const [{ tag = "" } = {}] = await rows("SELECT tag FROM users WHERE id = 'user-revived'");
+  await opened("user-unannounced");
   await control("/backup");
-  expect(await done(erase("user-revived"))).toEqual({ code: 204 });
+  for (const user of ["user-revived", "user-unannounced"])
+    expect(await done(erase(user))).toEqual({ code: 204 });
   expect(await exported()).not.toContain(tag);
   await interleave();
   const late = await opened("user-late");
@@ -173,13 +175,13 @@ async function restoreBackup(): Promise<void> {
   await control("/restore");
   expect(await exported()).toContain(tag);
   expect(await done(get(late))).toEqual({ code: 200, status: "lost" });
-  // Like a real Queue, ours is told about the finished tasks again. The manual's command covers the open ones.
-  const revived = await operator().tasks.list({ tag, status: "completed" });
-  queue.splice(0, queue.length, ...(revived.items as FinishedMessage[]));
-  await deliverAll();
-  expect(await exported()).not.toContain(tag);
-  await rows("UPDATE users SET erase_until = datetime() WHERE erased_at NOT NULL");
+  // The manual's command makes up for announcements that the consumer handled before the binding was switched.
+  const announced = (await operator().tasks.list({ tag, status: "completed" })).items as FinishedMessage[];
+  await rows(`UPDATE users SET erase_until = datetime() WHERE erased_at NOT NULL AND tag != '${tag}'`);
   await done(cron());
+  // An announcement that comes later is enough.
+  queue.splice(0, queue.length, ...announced);
+  await deliverAll();
   await expectErased();
   await control("/start-pool");
 }
@@ -212,6 +214,7 @@ async function breakMachine(): Promise<void> {
     return TROIKA.fetch(url, init);
   }
   await done(cron({ TROIKA: { fetch: cancelFirst } as Fetcher }));
+  expect(await statusOf(cancelled)).toBe("open");
   expect(await done(get(cancelled))).toEqual({ code: 200, status: "failed", error_code: "cancelled" });
   await done(erase("user-c"));
   expect([await statusOf(patient), await statusOf(overdue)]).toEqual(["open", "lost"]);
