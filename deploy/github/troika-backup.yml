@@ -11,8 +11,8 @@ jobs:
   backup:
     runs-on: ubuntu-latest
     steps:
-      - uses: actions/checkout@v6
-      - uses: actions/setup-node@v6
+      - uses: actions/checkout@v7
+      - uses: actions/setup-node@v7
         with: { node-version: 26, cache: npm }
       - run: npm ci && sudo apt-get update && sudo apt-get install -y rclone
       - run: npx --no-install troika backup "$RUNNER_TEMP/backup"
