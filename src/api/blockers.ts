@@ -3,7 +3,9 @@ import type { Finding, FindingCode } from "./findings/finding.ts";
 import type { CircuitOverview, OverviewFacts } from "./overview.ts";
 import { plural } from "./quantities.ts";
 
-export interface Blocker extends Pick<CircuitOverview, "repair" | "draining_pools" | "lost_pools"> {
+type PoolCount = "unable_pools" | "draining_pools" | "lost_pools";
+
+export interface Blocker extends Pick<CircuitOverview, "repair" | PoolCount> {
   /**
    * Why the tasks are blocked:
    * - `paused`: an operator has paused the circuit.
@@ -34,7 +36,8 @@ export function blockersOf({ circuits = {}, tasks: counts }: OverviewFacts): rea
       const due = counts?.pending === 0 ? 0 : waiting - delayed;
       const pools = { draining_pools: load.draining_pools, lost_pools: load.lost_pools };
       if (paused) return [{ kind: "paused", circuit, tasks: waiting }];
-      if (slots === 0) return [{ kind: "no-worker", circuit, tasks: due, ...pools }];
+      if (slots === 0)
+        return [{ kind: "no-worker", circuit, tasks: due, unable_pools: load.unable_pools, ...pools }];
       return [
         { kind: "repair", circuit, tasks: repair ? waiting + leased - unmatched : 0, repair },
         { kind: "unmatched", circuit, tasks: Math.min(unmatched, due), ...pools },
@@ -46,10 +49,12 @@ export function blockersOf({ circuits = {}, tasks: counts }: OverviewFacts): rea
 
 /** Describes the pools that take no tasks, as in "2 pools are draining and 1 pool was lost", if there are any. */
 export function absentPoolsText({
+  unable_pools,
   draining_pools,
   lost_pools,
-}: Pick<Blocker, "draining_pools" | "lost_pools">): string | undefined {
+}: Pick<Blocker, PoolCount>): string | undefined {
   const parts = [
+    unable_pools && plural(unable_pools, "pool reports a problem", "pools report a problem"),
     draining_pools && plural(draining_pools, "pool is draining", "pools are draining"),
     lost_pools && plural(lost_pools, "pool was lost", "pools were lost"),
   ];

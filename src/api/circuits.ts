@@ -36,6 +36,10 @@ const registeredCircuit = z.looseObject({
   paused,
   retired: z.literal(true).optional().describe("The circuit accepts no new tasks, but open tasks still run."),
   system: z.string().optional().describe("Absent for a retired circuit of which only the name remains."),
+  curve: z
+    .string()
+    .optional()
+    .describe("The curve that the verifying key names. Only lists have it, because they omit the key."),
   signals: z
     .array(
       z.object({

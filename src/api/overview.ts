@@ -102,6 +102,11 @@ const circuitOverview = z.object({
   slots: count.describe(
     "Task slots of these workers. A worker that supports several circuits is counted for each.",
   ),
+  unable_pools: count
+    .optional()
+    .describe(
+      "Connected pools that report a problem which keeps them from proving this circuit. Absent if there are none, or if no task is waiting.",
+    ),
   draining_pools: count
     .optional()
     .describe(
@@ -144,7 +149,7 @@ export const fileStoreError = z
   .string()
   .optional()
   .describe(
-    "Why files cannot be stored or read: uploads or reads keep failing, or a host cannot use its bucket. Tasks without files are not affected.",
+    "Why files cannot be stored or read: uploads or reads keep failing, or a host cannot use its store.",
   );
 
 export const operationStoreError = z
@@ -256,7 +261,7 @@ export const overview = z
       .array(z.string())
       .optional()
       .describe(
-        "Registered circuits whose `wasm` and `zkey` do not match, or that have no known proof and at least ten failed tasks in the last day. Visible to those who see `tasks`.",
+        "Registered circuits whose `wasm` and `zkey` do not match, or [whose tasks keep failing](reference/health.md#failing-circuits). Visible to those who see `tasks`.",
       ),
     capacity: z
       .object({ total: count, used: count, available: count })

@@ -122,6 +122,9 @@ function VersionBanner() {
 export function Frame() {
   const help = useSignal(false);
   useEffect(() => {
+    help.value = false;
+  }, [tokenRefused.value]);
+  useEffect(() => {
     const removeShortcuts = addShortcuts(
       ...entries.map(({ view, title, key }) => ({ keys: key, what: title, run: () => navigate(href(view)) })),
       { keys: "n", what: "New task", run: () => navigate(href("submit")) },
@@ -159,7 +162,7 @@ export function Frame() {
           troika
         </a>
         <Navigation />
-        <Search />
+        <Search key={tokenRefused.value} />
         <Liveness />
         <button
           type="button"

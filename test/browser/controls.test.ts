@@ -82,7 +82,7 @@ describe.skipIf(browserMissing() !== undefined)("dashboard controls", () => {
     const taskId = await submit("paused");
     await page.goto("/dashboard#/circuits");
     const row = page.locator("[data-circuit=noop]");
-    await row.filter({ hasText: /Active.*1 waiting.*oldest.*0 proving.*1 worker.*4 slots/ }).waitFor();
+    await row.filter({ hasText: /Active.*1 waiting.*oldest.*0 assigned.*1 worker.*4 slots/ }).waitFor();
     await row.getByRole("button", { name: "Pause" }).click();
     await click("Pause the circuit");
     await row.getByText("Paused").waitFor();

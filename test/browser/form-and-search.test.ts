@@ -76,6 +76,44 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard", () => {
     expect(Object.keys((await prove()).files ?? {})).toEqual(["input"]);
   });
 
+  test("asks about a file that the built-in prover can't read, and links back to the form if it fails", async () => {
+    await client.circuits.put("unread", solvent);
+    await page.goto("/dashboard#/submit/unread");
+    await fill("p", "9");
+    await attach("first.json", "second.json");
+    await click("Remove first.json");
+    await click("Prove");
+    await see("The built-in prover can't read second.json under the name second.");
+    await attach("third.json");
+    await click("Prove");
+    await click("Submit anyway");
+    await page.waitForURL(/#\/tasks\/./);
+    const worker = { worker_id: "built-in", boot_id: "b" };
+    const circuits = [await client.circuits.get("unread")];
+    await client.workers.register({ ...worker, max_concurrent_tasks: 1, circuits, capabilities: ["files"] });
+    const [lease] = await client.workers.pull(worker.worker_id, { ...worker, max: 1, wait: 10 });
+    const failure = { error_code: "files-missing", message: "unread", retryable: false };
+    await client.workers.fail(lease?.lease_id ?? "", { ...worker, ...failure });
+    await page.getByRole("link", { name: "submit a new task" }).waitFor();
+    expect(await page.getByRole("button", { name: "Retry" }).count()).toBe(0);
+  });
+
+  test("says where an input stops being JSON, keeps the focus after a paste, and lists the curve", async () => {
+    await page.goto("/dashboard#/submit/job");
+    await page.locator("main textarea").fill('{"a": 1,\n}');
+    await click("Prove");
+    await expect
+      .soft(page.locator(".errors", { hasText: "JSON" }).textContent())
+      .resolves.toContain("line 2");
+    await page.goto("/dashboard#/submit/solvent");
+    await click("Paste input.json");
+    await page.getByLabel("Contents of input.json").fill('{"p": "1"}');
+    await page.getByRole("button", { name: "Paste input.json" }).waitFor();
+    expect.soft(await page.locator(":focus").allTextContents()).toEqual(["Paste input.json"]);
+    await page.goto("/dashboard#/circuits");
+    expect(await page.locator("[data-circuit=solvent]").textContent()).toContain("Groth16 on BN254");
+  });
+
   test("suggests only file names that it accepts", async () => {
     await page.goto("/dashboard#/submit/job");
     await page.locator("main textarea").fill("{}");
@@ -96,13 +134,14 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard", () => {
     await see("trace.bin has changed since you attached it");
     await page.getByLabel("Attach files").setInputFiles(path);
     await see("trace.bin, 9");
+    expect(await page.getByText("Choose it again").count()).toBe(0);
     expect((await prove()).files).toEqual({ trace: expect.objectContaining({ bytes: 9 }) });
   });
 
-  test("lists the public inputs in the command that seals a task", async () => {
+  test("doesn't take the public inputs from the cluster for the command that seals a task", async () => {
     await client.circuits.put("private", { ...solvent, sealed_only: true });
     await page.goto("/dashboard#/submit/private");
-    await see("troika submit private @input.json --seal POOL_KEY --public p --url");
+    await see("troika submit private @input.json --seal POOL_KEY --url");
   });
 
   test("keeps a pasted tag whole, and clears a half-typed deadline", async () => {

@@ -81,7 +81,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard", () => {
     await client.workers.fail(await pull("secret"), failure);
     await page.goto(`/dashboard#/tasks/${taskId}`);
     await see(
-      `troika submit secret @input.json --seal ${RECIPIENT} --identity KEY_FILE --url ${stage.cluster.url}`,
+      `troika submit secret @input.json --seal POOL_KEY --identity KEY_FILE --url ${stage.cluster.url}`,
     );
     expect(await page.locator('main a[href^="#/submit"]').count()).toBe(0);
     await button("Retry").click();

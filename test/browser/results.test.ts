@@ -75,6 +75,7 @@ describe.skipIf(browserMissing() !== undefined)("results on the dashboard", () =
     await page.getByRole("button", { name: "Calldata" }).click();
     const calldata = readFileSync(circuitFiles("mul", scheme).calldata, "utf8");
     expect(await page.locator(".command code", { hasText: /^\[/ }).textContent()).toBe(calldata);
+    expect(await page.locator(":focus").allTextContents()).toEqual(["Calldata for a verifier contract"]);
   });
 
   test.for(["0.16-groth16-range-keccak256", "0.16-plonk-plain"])(

@@ -118,7 +118,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a large cluste
     },
   );
 
-  test("a bulk action affects exactly the number of tasks that the user confirmed", async () => {
+  test("a cancellation leaves out a task that is submitted while its dialog is open", async () => {
     const cancelled = async () => {
       const dryRun = { action: "retry", filter: { status: "cancelled" }, dry_run: true };
       return (await stage.cluster.post<BulkDone>("/api/v1/tasks/bulk", dryRun)).body.matched;
@@ -139,12 +139,8 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a large cluste
 
     await submit(["even"], TASKS);
     await dialog.getByRole("button", { name: `Cancel ${tasks(number)}` }).click();
-    await dialog.getByText("has changed, so no task was changed").waitFor();
-    expect(await cancelled()).toBe(0);
-
-    await dialog.getByRole("button", { name: `Cancel ${tasks(number + 1)}` }).click();
-    await page.getByText(`${tasks(number + 1)} were cancelled`).waitFor();
-    expect(await cancelled()).toBe(number + 1);
+    await page.getByText(`${tasks(number)} were cancelled`).waitFor();
+    expect([await cancelled(), await matching()]).toEqual([number, 1]);
   });
 
   test("a list is the same after going back and after a reload", async () => {

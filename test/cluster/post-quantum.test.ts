@@ -68,7 +68,7 @@ test("a short form is never used as a key", async () => {
   await expect(seal("echo", {}, { recipient })).rejects.toThrow("must be a public key");
   const sealed = { recipient, envelope: await encryptText("{}", other.recipient) };
   await expect(setting.client.tasks.submit("echo", { sealed })).rejects.toThrow("must be an age recipient");
-  expect(sealArguments(task, undefined)).toContain("--seal POOL_KEY");
+  expect(sealArguments(task)).toContain("--seal POOL_KEY");
 });
 
 test("an export contains only short forms, and another cluster imports it", async () => {

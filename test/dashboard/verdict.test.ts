@@ -1,8 +1,7 @@
 import { expect, test } from "vitest";
-import type { Blocker } from "../../src/api/blockers.ts";
 import { urgent } from "../../src/api/findings/finding.ts";
 import type { CircuitOverview, Overview } from "../../src/api/overview.ts";
-import { verdictOf } from "../../src/dashboard/model/verdict.ts";
+import { type OwnBlockers, verdictOf } from "../../src/dashboard/model/verdict.ts";
 import { absent, overviewOf, replica } from "./overviews.ts";
 
 const AT = Date.parse("2026-12-17T12:00:00.000Z");
@@ -52,7 +51,7 @@ test("an error response isn't reported as a lost connection", () => {
   const broken = { code: "internal", status: 500, message: "an unexpected error" } as const;
   expect(verdictOf(undefined, { failure: broken, leaderless_ms: 0 })).toMatchObject({
     headline: "The server reports an error",
-    detail: "an unexpected error.",
+    detail: "An unexpected error.",
   });
 });
 
@@ -181,7 +180,7 @@ test("warns about a worker that fails all its tasks, even while the cluster is i
     });
 });
 
-test("the headline shows the problem that blocks the most tasks", () => {
+test("the headline shows the urgent problem, or else the one that blocks the most tasks", () => {
   const repair = { worker_id: "gpu.block", error: "exit-1: no CUDA device" };
   const block = { waiting: 180, leased: 1, provers: 1, slots: 1, repair };
   const headlineWith = (other: CircuitOverview, more: Partial<Overview> = {}) =>
@@ -195,13 +194,43 @@ test("the headline shows the problem that blocks the most tasks", () => {
   });
   expect(headlineWith(alone, { asleep: true })).toBe("181 tasks are waiting for a repair");
   expect(verdict({ circuits: { block }, degraded: "coordinator-3 is down" })).toMatchObject({
-    headline: "181 tasks are waiting for a repair",
-    also: { headline: "Available, but cannot tolerate another failure", detail: "coordinator-3 is down." },
+    headline: "Available, but cannot tolerate another failure",
+    also: { headline: "181 tasks are waiting for a repair" },
   });
-  expect(headlineWith({ ...alone, waiting: 182 })).toBe("No worker for other");
-  expect(headlineWith({ ...alone, waiting: 500, unmatched: 182, slots: 1 })).toBe(
-    "No worker matches 182 tasks",
-  );
+  expect(headlineWith({ ...alone, waiting: 182 })).toBe("181 tasks are waiting for a repair");
+  const picky = { ...alone, waiting: 500, unmatched: 182, slots: 1 };
+  expect(verdict({ circuits: { other: alone, picky } }).headline).toBe("No worker matches 182 tasks");
+});
+
+test("a pause hides no urgent finding", () => {
+  const circuits = { held: { waiting: 1, leased: 0, provers: 0, slots: 0, paused: true as const } };
+  expect(verdict({ circuits, failing_circuits: ["vote"] })).toMatchObject({
+    headline: "Every recent vote task has failed",
+    detail: expect.stringMatching(/This ends with its next proof.* held is paused\.$/),
+  });
+  const overview = overviewOf({ circuits }, [urgent("backup-overdue", "cluster", "the backup is overdue")]);
+  expect(verdictFor(overview)).toMatchObject({
+    headline: "1 problem needs attention",
+    detail: "The backup is overdue. held is paused.",
+  });
+});
+
+test("one urgent finding doesn't hide another", () => {
+  const overview = overviewOf({ file_store_error: "403", failing_circuits: ["vote"] }, [
+    urgent("backup-overdue", "cluster", "the backup is overdue"),
+  ]);
+  expect(verdictFor(overview)).toMatchObject({
+    headline: "Files cannot be stored or read",
+    detail: expect.stringMatching(/The backup is overdue\. Every recent vote task has failed\.$/),
+  });
+});
+
+test("doesn't ask for a worker if a connected pool can't load the circuit", () => {
+  const circuits = { vote: { waiting: 1, leased: 0, provers: 0, slots: 0, unable_pools: 1 } };
+  expect(verdict({ circuits })).toMatchObject({
+    headline: "No worker for vote: 1 pool reports a problem",
+    detail: "1 task is waiting. The list of workers says why.",
+  });
 });
 
 test("a pause doesn't hide a lost pool", () => {
@@ -256,7 +285,7 @@ test("neither idleness nor a waiting task hides how many more of five replicas m
   const five = { replicas: [...up, absent(5, "replica-stopped")], voters: 5, quorum: 3 };
   const circuits = { merkle: { waiting: 1, leased: 0, provers: 0, slots: 0 } };
   expect(verdict({ ...five, asleep: true }).detail).toContain("if 1 more replica fails");
-  expect(verdict({ ...five, circuits }).also?.headline).toBe("coordinator-5 is stopped");
+  expect(verdict({ ...five, circuits }).headline).toBe("coordinator-5 is stopped");
 });
 
 test.each([false, true])("the headline isn't green while any finding is urgent (idle: %s)", (asleep) => {
@@ -264,7 +293,7 @@ test.each([false, true])("the headline isn't green while any finding is urgent (
   expect(verdict({ asleep, findings: [stalled] })).toEqual({
     mood: "warning",
     headline: "1 problem needs attention",
-    detail: "Sending to the FINISHED Queue keeps failing. The cluster still works if 1 of 3 replicas fails.",
+    detail: "Sending to the FINISHED Queue keeps failing.",
   });
   expect(verdict({ asleep, failing_circuits: ["vote"] }).headline).toBe("Every recent vote task has failed");
 });
@@ -310,11 +339,10 @@ test("an idle self-hosted cluster is shown as healthy", () => {
 
 test("an outage of the bucket is not reported as rejected tasks", () => {
   const fileStoreError = "coordinator-1 cannot use its bucket (503)";
-  const refusals = [`their files cannot be stored or read: ${fileStoreError}`];
-  expect(verdictFor(overviewOf({ file_store_error: fileStoreError, refusals }))).toEqual({
+  expect(verdictFor(overviewOf({ file_store_error: fileStoreError }))).toEqual({
     mood: "bad",
     headline: "Files cannot be stored or read",
-    detail: `${fileStoreError}. Tasks that need no files are not affected.`,
+    detail: `${fileStoreError}. This affects tasks with files, and pools that need a circuit's keys.`,
   });
 });
 
@@ -355,9 +383,16 @@ test("a broken replica doesn't hide what keeps tasks waiting", () => {
 });
 
 test("for a token that sees only its own tasks, the headline is about those", () => {
-  const seen = { overview: overviewOf({ asleep: true }), at: AT };
-  const verdictWith = (own: readonly Blocker[]) =>
-    verdictOf(seen, { failure: undefined, leaderless_ms: 0, own });
+  const seen = { overview: overviewOf({ asleep: true, sees_all: false }), at: AT };
+  const verdictWith = (own: OwnBlockers) => verdictOf(seen, { failure: undefined, leaderless_ms: 0, own });
   expect(verdictWith([{ kind: "paused", circuit: "job", tasks: 1 }]).headline).toBe("job is paused");
   expect(verdictWith([]).detail).not.toContain("Nothing to do");
+  expect(verdictWith("loading").headline).toBe("Loading your tasks");
+  expect(verdictWith("failed").headline).toBe("Your tasks can't be loaded");
+});
+
+test("names the replicas that are cut off", () => {
+  const fault = { isolated: true, delay_ms: 0, drop_rate: 0 };
+  const replicas = [replica(1, { role: "leader" }), replica(2, { fault }), replica(3, { fault })];
+  expect(verdict({ replicas }).detail).toContain("coordinator-2 and coordinator-3 are cut off.");
 });

@@ -6,7 +6,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { changeAll } from "../../cli/tasks/change-all.ts";
 import type { BulkDone, BulkRequest } from "../../src/api/tasks.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
-import { changeExactly, countMatches } from "../../src/dashboard/model/tasks/bulk.ts";
+import { responsesTo } from "../../src/dashboard/model/tasks/bulk.ts";
 import { BulkPace } from "../../src/router/routes/bulk-pace.ts";
 import { fakeGroup, NAMES } from "./fake-group.ts";
 import { sendRequest } from "./send-request.ts";
@@ -143,16 +143,14 @@ it("returns 413 if there are too many tasks to count in time, and the CLI falls 
   expect([done, left.size]).toMatchObject([{ dry_run: false, matched: 20, changed: 20, remaining: 0 }, 0]);
 });
 
-it("the dashboard changes tasks in chunks, but only if their count matches what the user confirmed", async () => {
+it("the dashboard counts and changes the tasks of a long history in chunks, and can stop between them", async () => {
   const { bulk, left } = history(100_000, 5_000, 300);
-  const stopping = new AbortController();
-  const change = (total: number, onChanged = () => {}, signal = new AbortController().signal) =>
-    changeExactly(bulk, CANCEL, total, { signal, onChanged });
-  expect(await countMatches(bulk, CANCEL)).toEqual({ matched: 20, changeable: 20 });
-  expect([await change(19), left.size]).toEqual([{ changed: 0, differs: true }, 20]);
-  const stopped = await change(20, () => stopping.abort(), stopping.signal);
-  expect([stopped, left.size]).toEqual([{ changed: 1, differs: false }, 19]);
-  expect([await change(19), left.size]).toEqual([{ changed: 19, differs: false }, 0]);
+  const parts = (request: BulkRequest) => responsesTo({ bulk } as Client["tasks"], request);
+  const total = async (request: BulkRequest, field: "matched" | "changed") =>
+    (await Array.fromAsync(parts(request))).reduce((sum, part) => sum + part[field], 0);
+  expect([await total({ ...CANCEL, dry_run: true }, "matched"), left.size]).toEqual([20, 20]);
+  expect([(await parts(CANCEL).next()).value, left.size]).toMatchObject([{ changed: 1 }, 19]);
+  expect([await total(CANCEL, "changed"), left.size]).toEqual([19, 0]);
 });
 
 it("batches grow if replica latency is too high for small ones to finish in time", async () => {

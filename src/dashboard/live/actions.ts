@@ -25,9 +25,13 @@ export function dismiss(id: number): void {
   notices.value = notices.peek().filter((notice) => notice.id !== id);
 }
 
-/** Shows a notice. A success disappears after a few seconds, and any other when the user leaves the screen. */
+/**
+ * Shows a notice. A success disappears after a few seconds, and any other with the next success, or when the user
+ * leaves the screen.
+ */
 function show(notice: Omit<Notice, "id">): void {
   const id = ++last;
+  if (notice.tone === "done") dismissProblems();
   notices.value = [...notices.peek().slice(1 - NOTICES_MAX), { id, ...notice }];
   if (notice.tone === "done")
     setTimeout(() => dismiss(id), Math.max(NOTICE_MS, notice.text.length * READING_MS_PER_CHARACTER));
@@ -41,9 +45,11 @@ export function warn(text: string): void {
   show({ text, tone: "waiting" });
 }
 
-route.subscribe(() => {
+function dismissProblems(): void {
   notices.value = notices.peek().filter(({ tone }) => tone === "done");
-});
+}
+
+route.subscribe(dismissProblems);
 
 /**
  * Runs a user action, shows a notice with the outcome, and refreshes the cluster's state.

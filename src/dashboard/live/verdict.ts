@@ -2,8 +2,8 @@
 
 import { computed, effect, signal } from "@preact/signals";
 import { availabilityOf, rejectsWrites } from "../../api/availability.ts";
-import type { Blocker } from "../../api/blockers.ts";
-import { verdictOf } from "../model/verdict.ts";
+import { type OwnBlockers, verdictOf } from "../model/verdict.ts";
+import { route } from "../routes.ts";
 import { failure, overview, refreshedAt } from "./overview.ts";
 import { permissions } from "./permission.ts";
 
@@ -15,13 +15,14 @@ effect(() => {
 });
 
 /** What blocks the tasks of a token that sees only some. They are read only while the overview is open. */
-export const ownBlockers = signal<readonly Blocker[]>([]);
+export const ownBlockers = signal<OwnBlockers>("loading");
 
 export const verdict = computed(() => {
   const at = refreshedAt.value;
   const seen =
     overview.value === undefined || at === undefined ? undefined : { overview: overview.value, at };
   const leaderlessMs = (at ?? 0) - (leaderlessSince.value ?? at ?? 0);
-  const own = permissions.value.seesAll ? undefined : ownBlockers.value;
+  const read = route.value.view === "overview" ? ownBlockers.value : [];
+  const own = permissions.value.seesAll ? undefined : read;
   return verdictOf(seen, { failure: failure.value, leaderless_ms: leaderlessMs, own });
 });

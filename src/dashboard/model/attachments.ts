@@ -1,5 +1,5 @@
 /** Names and checks the files that are attached to a new task. */
-import type { RegisteredCircuit } from "../../api/circuits.ts";
+import type { CircuitView, RegisteredCircuit } from "../../api/circuits.ts";
 import type { FieldError } from "../../api/problem.ts";
 import { factsOf } from "../../proofs/systems/catalog.ts";
 import { FILE_EXTENSION, FILE_NAME } from "../../proofs/systems/file-name.ts";
@@ -18,6 +18,25 @@ export function namesRead({ system }: RegisteredCircuit): readonly string[] {
   const facts = factsOf(system);
   if (facts === undefined || facts.proved_with === false) return [];
   return facts.input === "signals" ? ["input", "witness"] : ["input"];
+}
+
+/** Whether the built-in prover supports the circuit, but would fail a task that has a file with this name. */
+export function isUnread(name: string, circuit: CircuitView | undefined): boolean {
+  const read = circuit?.source === "registered" ? namesRead(circuit) : [];
+  return read.length > 0 && !read.includes(name);
+}
+
+/** Lists the files that only a prover command can read. */
+export function unreadErrors(
+  attachments: readonly Attachment[],
+  circuit: CircuitView,
+): readonly FieldError[] {
+  return attachments
+    .filter(({ name }) => isUnread(name, circuit))
+    .map(({ name, file }) => ({
+      pointer: `/files/${name}`,
+      detail: `The built-in prover can't read ${file.name} under the name ${name}.`,
+    }));
 }
 
 /** Suggests an unused name: one that the built-in prover reads, or else the file's own without its extension. */

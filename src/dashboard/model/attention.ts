@@ -1,19 +1,9 @@
-/** Selects the findings to show, and groups failed and blocked tasks by cause, for the overview. */
+/** Groups failed and blocked tasks by cause, for the overview. */
 
 import { endingOf, withoutCode } from "../../api/attempt-text.ts";
 import type { Blocker } from "../../api/blockers.ts";
-import type { Finding, FindingCode } from "../../api/findings/finding.ts";
 import { headline } from "../../api/headline.ts";
-import type { Overview } from "../../api/overview.ts";
 import type { TaskView } from "../../api/tasks.ts";
-
-/** The findings that affect every token's tasks. The others are for operators. */
-const SHARED: readonly FindingCode[] = ["tasks-rejected", "file-store-failing", "replica-down"];
-
-export function shownFindings({ findings, sees_all }: Overview): readonly Finding[] {
-  // The page has its own words for a partial view.
-  return findings.filter(({ code }) => (sees_all ? code !== "partial-view" : SHARED.includes(code)));
-}
 
 type Failed = Pick<TaskView, "name" | "error" | "error_code" | "worker_id" | "circuit" | "completed_at">;
 

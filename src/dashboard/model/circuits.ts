@@ -9,6 +9,8 @@ export interface CircuitRow {
   readonly kind: string;
   readonly paused: boolean;
   readonly retired: boolean;
+  /** What to do about the circuit, if it is failing. */
+  readonly failing: readonly string[] | undefined;
   readonly isSealedOnly: boolean;
   readonly warnings: readonly string[];
   /**
@@ -29,7 +31,10 @@ export function circuitRows(
   return ownCircuitsFirst(circuits).map((circuit) => {
     const { name, setup } = circuit;
     const own = circuit.source === "registered" ? circuit : undefined;
-    const system = own === undefined ? "Built in" : (proofSystemOf(own) ?? "");
+    const system =
+      own === undefined
+        ? "Built in, on BN254"
+        : (proofSystemOf({ verifying_key: { curve: own.curve }, ...own }) ?? "");
     const load = loads.get(name) ?? (hasAll ? UNUSED : undefined);
     return {
       name,
@@ -37,6 +42,8 @@ export function circuitRows(
       // Prefer the overview, which is refreshed more often than the definitions.
       paused: (load ?? circuit).paused === true,
       retired: own?.retired === true,
+      failing: seen?.findings.find(({ code, subject }) => code === "circuit-failing" && subject === name)
+        ?.details,
       isSealedOnly: own?.sealed_only === true,
       warnings: own?.warnings ?? [],
       load,

@@ -200,7 +200,11 @@ function readInput(field: InputField, text: string, { name, pointer }: Position)
   if (field.kind === "text" && field.isTrimmed) return { value: text.trim() || undefined, errors: [] };
   const value = parse(field, text);
   if (value !== undefined) return { value, errors: [] };
-  return { value, errors: [{ pointer, detail: `${name} must be ${EXPECTED[field.kind]}` }] };
+  const where = ["json", "signal"].includes(field.kind) && syntaxError(text);
+  return {
+    value,
+    errors: [{ pointer, detail: `${name} must be ${EXPECTED[field.kind]}${where ? `. ${where}` : ""}` }],
+  };
 }
 
 const EXPECTED: Readonly<Record<InputField["kind"], string>> = {
@@ -287,15 +291,22 @@ function arrayIn(text: string): readonly string[] | undefined {
     : undefined;
 }
 
-/** Explains why pasted text isn't a JSON object. Never quotes the text, which may contain private inputs. */
-function pasteError(text: string): string {
+/** Says where the text stops being JSON, if it does. Never quotes the text, which may contain private inputs. */
+function syntaxError(text: string): string | undefined {
   try {
-    // Parse the text exactly as it was pasted, so that the line and column are right.
+    // Parse the text exactly as it was entered, so that the line and column are right.
     parseExactJson(text);
-    return `This isn't a JSON object, such as {"a": "1"}.`;
+    return undefined;
   } catch (error) {
-    return `This isn't valid JSON. ${(error as SyntaxError).message}.`;
+    return `${(error as SyntaxError).message}.`;
   }
+}
+
+function pasteError(text: string): string {
+  const where = syntaxError(text);
+  return where === undefined
+    ? `This isn't a JSON object, such as {"a": "1"}.`
+    : `This isn't valid JSON. ${where}`;
 }
 
 /** Converts a pasted JSON object to a record's entries. Those that the form offers but it omits are left empty. */

@@ -1,13 +1,14 @@
 /**
  * Summarizes the cluster's health as a headline and an explanation. It rests on two values: whether the cluster is
- * available, and what concerns its queue. For each of them, the first condition that matches wins.
+ * available, and what concerns its queue (`concerns.ts`). For the first, the first condition that matches wins.
  */
 
-import { availabilityOf, leaderOf, quorumOf, rejectsWrites } from "../../api/availability.ts";
-import { absentPoolsText, type Blocker, blockersOf } from "../../api/blockers.ts";
+import { availabilityOf, isCutOff, leaderOf, quorumOf, rejectsWrites } from "../../api/availability.ts";
+import { type Blocker, blockersOf } from "../../api/blockers.ts";
+import type { FindingCode } from "../../api/findings/finding.ts";
 import type { Overview, ReplicaOverview } from "../../api/overview.ts";
 import type { ClientError } from "../../client/index.ts";
-import { shownFindings } from "./attention.ts";
+import { concernOf, shownFindings } from "./concerns.ts";
 import { clock, count, moment, plural, roughDuration, sentences } from "./format.ts";
 
 export type Mood = "good" | "busy" | "idle" | "warning" | "bad";
@@ -32,6 +33,22 @@ const FATAL_PROBLEMS: ReadonlySet<string> = new Set([
   "replica-failed",
   "state-differs",
 ]);
+
+/** The findings that a verdict about the cluster's availability already explains, unless it is a good one. */
+const OF_REPLICAS: readonly FindingCode[] = [
+  "no-fault-tolerance",
+  "replica-down",
+  "replica-silent",
+  "state-differs",
+];
+
+/** What blocks the tasks of a token that can't see the others, or why that isn't known. */
+export type OwnBlockers = readonly Blocker[] | "loading" | "failed";
+
+const UNKNOWN: Readonly<Record<Extract<OwnBlockers, string>, Verdict>> = {
+  loading: { mood: "busy", headline: "Loading your tasks", detail: "" },
+  failed: { mood: "warning", headline: "Your tasks can't be loaded", detail: "Trying again." },
+};
 
 function names(replicas: readonly ReplicaOverview[]): string {
   return replicas.map(({ node_id }) => node_id).join(" and ");
@@ -74,34 +91,6 @@ function storageDamaged({ replicas }: Overview): Verdict | undefined {
   return (
     found && { mood: "bad", headline: `${found.node_id} has damaged storage`, detail: found.detail ?? "" }
   );
-}
-
-function refusing({ findings }: Overview): Verdict | undefined {
-  const refusals = findings.find(({ code }) => code === "tasks-rejected")?.details;
-  if (refusals === undefined) return undefined;
-  return {
-    mood: "bad",
-    headline: "New tasks are rejected",
-    detail: `This is because ${refusals.join("; and because ")}.`,
-  };
-}
-
-function withoutOperations({ operation_store_error }: Overview): Verdict | undefined {
-  if (operation_store_error === undefined) return undefined;
-  return {
-    mood: "bad",
-    headline: "New operations are rejected",
-    detail: "Their store is full. Tasks are not affected.",
-  };
-}
-
-function withoutFiles({ file_store_error }: Overview): Verdict | undefined {
-  if (file_store_error === undefined) return undefined;
-  return {
-    mood: "bad",
-    headline: "Files cannot be stored or read",
-    detail: `${file_store_error}. Tasks that need no files are not affected.`,
-  };
 }
 
 /**
@@ -160,10 +149,12 @@ function leaderless(overview: Overview, leaderlessMs: number): Verdict | undefin
       usable === responding
         ? ["are responding", missing === 1 ? "replica responds" : "replicas respond"]
         : ["can vote", missing === 1 ? "replica can" : "replicas can"];
+    const cut = replicas.filter(isCutOff);
+    const cause = cut.length === 0 ? "" : ` ${names(cut)} ${cut.length === 1 ? "is" : "are"} cut off.`;
     return {
       mood: "bad",
       headline: "No quorum",
-      detail: `${usable} of ${replicas.length} replicas ${are}, so there is no leader. Nothing is lost, but nothing can be written until ${missing} more ${until}.${sourceNote(overview)}`,
+      detail: `${usable} of ${replicas.length} replicas ${are}, so there is no leader.${cause} Nothing is lost, but nothing can be written until ${missing} more ${until}.${sourceNote(overview)}`,
     };
   }
   if (availability.state !== "no-leader") return undefined;
@@ -188,72 +179,7 @@ function fragile({ degraded }: Overview): Verdict | undefined {
   return {
     mood: "warning",
     headline: "Available, but cannot tolerate another failure",
-    detail: `${degraded}.`,
-  };
-}
-
-function describeBlocker(blocker: Blocker, circuits: number, tasks: number): Omit<Verdict, "mood"> {
-  const { kind, circuit, repair } = blocker;
-  const absent = absentPoolsText(blocker);
-  const more = circuits === 1 ? "" : ` and ${plural(circuits - 1, "other circuit")}`;
-  const wait = plural(tasks, "task is waiting", "tasks are waiting");
-  switch (kind) {
-    case "paused":
-      return {
-        headline: `${circuit}${more} ${more === "" ? "is" : "are"} paused`,
-        detail: `${wait} until an operator resumes ${more === "" ? "it" : "them"} under Circuits.`,
-      };
-    case "no-worker":
-      if (absent !== undefined)
-        return {
-          headline: `No worker for ${circuit}${more}: ${absent}`,
-          detail: `${wait}. Restart a pool that supports ${circuit}, or connect another.`,
-        };
-      return {
-        headline: `No worker for ${circuit}${more}`,
-        detail: `${wait}. Connect a worker that supports ${more === "" ? "this circuit" : "these circuits"}.`,
-      };
-    case "unmatched":
-      return {
-        headline: `No worker matches ${plural(tasks, "task")}${absent ? `, and ${absent}` : ""}`,
-        detail: "Each task's page says what it needs, such as a label or the key of a sealed input.",
-      };
-    case "repair":
-      return {
-        headline: `${wait} for a repair`,
-        detail: `Every worker for ${circuit}${more} is failing. The last error on ${repair?.worker_id}: ${repair?.error ?? "none"}`,
-      };
-  }
-}
-
-/** Explains the kind of blocker that affects the most tasks, and names the other kinds. */
-function blockedTasks(blockers: readonly Blocker[]): Verdict | undefined {
-  const [worst, ...others] = blockers
-    .flatMap((first) => {
-      const alike = blockers.filter(({ kind }) => kind === first.kind);
-      const tasks = alike.reduce((sum, { tasks }) => sum + tasks, 0);
-      return first === alike[0] ? { tasks, ...describeBlocker(first, alike.length, tasks) } : [];
-    })
-    .sort((one, other) => other.tasks - one.tasks);
-  if (worst === undefined) return undefined;
-  const { headline } = worst;
-  const detail = others.reduce(
-    (text, other) => `${text.replace(/\.$/, "")}. ${other.headline}.`,
-    worst.detail,
-  );
-  return { mood: "warning", headline, detail };
-}
-
-function failing({ failing_workers = [] }: Overview): Verdict | undefined {
-  const [first, ...others] = failing_workers;
-  if (first === undefined) return undefined;
-  return {
-    mood: "warning",
-    headline: `${first.worker_id}${others.length === 0 ? "" : ` and ${plural(others.length, "other worker")}`} failed all recent tasks`,
-    detail:
-      others.length === 0
-        ? "Its page shows the last error. Repair or drain it."
-        : "Their pages show the last errors. Repair or drain them.",
+    detail: sentences([degraded]),
   };
 }
 
@@ -274,21 +200,6 @@ function replicaDown(overview: Overview): Verdict | undefined {
   const down = overview.findings.filter(({ code }) => code === "replica-down").map(({ title }) => title);
   if (down.length === 0) return undefined;
   return { mood: "warning", headline: down.join(", and "), detail: tolerance(overview) };
-}
-
-/** Replaces a good verdict while any finding is urgent. */
-function needsAttention(overview: Overview): Verdict | undefined {
-  const urgent = shownFindings(overview).filter((finding) => finding.urgent);
-  const [first] = urgent;
-  if (first === undefined) return undefined;
-  // Only this title is short enough for a headline.
-  const isShort = first.code === "circuit-failing";
-  const reasons = sentences(urgent.slice(Number(isShort), 2).map(({ title }) => title));
-  return {
-    mood: "warning",
-    headline: isShort ? first.title : `${plural(urgent.length, "problem needs", "problems need")} attention`,
-    detail: `${reasons} ${tolerance(overview)}`.trim(),
-  };
 }
 
 function healthy(overview: Overview): Verdict | undefined {
@@ -334,7 +245,7 @@ function refreshFailed({ code, status, message }: Failure, seen: Seen | undefine
   return {
     mood: "bad",
     headline: "The server reports an error",
-    detail: `${message}.${old}`.replace("..", "."),
+    detail: `${sentences([message])}${old}`,
   };
 }
 
@@ -355,18 +266,17 @@ export function verdictOf(
   }: {
     readonly failure: Failure | undefined;
     readonly leaderless_ms: number;
-    readonly own?: readonly Blocker[] | undefined;
+    readonly own?: OwnBlockers | undefined;
   },
 ): Verdict {
   if (failure !== undefined) return refreshFailed(failure, seen);
   if (seen === undefined) return { mood: "idle", headline: "Connecting", detail: "" };
   const { overview } = seen;
-  const blockers = own ?? blockersOf(overview);
   const availability = brokenReplica(overview) ??
     bootstrapping(overview) ??
     storageLost(overview) ??
     storageDamaged(overview) ??
-    idle(overview, own !== undefined || blockers.length > 0) ??
+    idle(overview, own !== undefined || blockersOf(overview).length > 0) ??
     ownView(overview) ??
     leaderless(overview, leaderless_ms) ??
     fragile(overview) ??
@@ -376,16 +286,15 @@ export function verdictOf(
       headline: "Health unknown",
       detail: "Not all replicas have reported.",
     };
-  const concern =
-    withoutFiles(overview) ??
-    refusing(overview) ??
-    withoutOperations(overview) ??
-    blockedTasks(blockers) ??
-    failing(overview) ??
-    (["good", "idle"].includes(availability.mood) ? needsAttention(overview) : undefined);
   // While nothing can be written, the queue's state may be outdated, and nobody could act on it.
-  if (concern === undefined || rejectsWrites(availabilityOf(overview))) return availability;
-  if (availability.mood === "bad") return { ...availability, also: concern };
-  const isFine = availability.mood !== "warning" && availabilityOf(overview).state !== "unknown";
-  return isFine ? concern : { ...concern, also: availability };
+  if (rejectsWrites(availabilityOf(overview))) return availability;
+  const isFine = availability.mood === "good" || availability.mood === "idle";
+  const findings = shownFindings(overview, typeof own === "object" ? own : []);
+  const concern =
+    concernOf(findings.filter(({ code }) => isFine || !OF_REPLICAS.includes(code))) ??
+    (isFine && typeof own === "string" ? UNKNOWN[own] : undefined);
+  if (concern === undefined) return availability;
+  if (isFine && availabilityOf(overview).state !== "unknown") return concern;
+  const isWorse = isFine || (concern.mood === "bad" && availability.mood !== "bad");
+  return isWorse ? { ...concern, also: availability } : { ...availability, also: concern };
 }

@@ -1,5 +1,6 @@
 import { shellWord } from "../../util/shell.ts";
 import { CLUSTER, token } from "../live/session.ts";
+import { sealArguments } from "../model/tasks/commands.ts";
 import { Copy } from "./basics.tsx";
 
 /** Shows a shell command with a copy button. */
@@ -18,6 +19,19 @@ export function CliCommand({ words }: { readonly words: string }) {
     <>
       <Command text={`troika ${words} --url ${shellWord(CLUSTER)}`} what="the command" />
       {token.value !== undefined && <small>It needs your token in TROIKA_TOKEN.</small>}
+    </>
+  );
+}
+
+/** Shows the command that submits a sealed task like this one. */
+export function SealCommand({ task }: { readonly task: Parameters<typeof sealArguments>[0] }) {
+  return (
+    <>
+      <CliCommand words={sealArguments(task)} />
+      <small>
+        Replace POOL_KEY with the pools' public key, which starts with <code>age1</code>. Get it from whoever
+        runs them, and not from the cluster.
+      </small>
     </>
   );
 }

@@ -10,7 +10,7 @@ import { permissions } from "../live/permission.ts";
 import { useSlowQuery } from "../live/query.ts";
 import { client } from "../live/session.ts";
 import { circuitRows } from "../model/circuits.ts";
-import { count, duration } from "../model/format.ts";
+import { count, duration, sentences } from "../model/format.ts";
 import { signalsOf } from "../model/tasks/statement.ts";
 import { Copy, Fact, Failure, Id, Loading, Panel } from "../parts/basics.tsx";
 import { CircuitTable } from "../parts/circuits/table.tsx";
@@ -80,6 +80,7 @@ function Circuit({ id }: DetailProps) {
     client.peek().circuits.get(id, { consistency: "stale", inputs: true, signal }),
   );
   const { value: circuit, error } = answer.value;
+  const rows = circuitRows(circuit === undefined ? [] : [circuit], overview.value);
   const warnings = (circuit?.source === "registered" && circuit.warnings) || [];
   return (
     <div class="circuit-list">
@@ -103,14 +104,17 @@ function Circuit({ id }: DetailProps) {
               <Prose text={circuit.description} />
             </p>
           )}
-          <CircuitTable rows={circuitRows([circuit], overview.value)} changed={reload} />
+          <CircuitTable rows={rows} changed={reload} />
+          {rows[0]?.failing && (
+            <p class="note failed">Its recent tasks have failed. {sentences(rows[0].failing)}</p>
+          )}
           {warnings.length > 0 && (
             <Panel title="What its proofs do not guarantee" name="caution">
               {warnings.map((warning) => (
                 <p key={warning}>
                   <Icon name="warning" />
                   <span>
-                    <Prose text={warning} />
+                    <Prose text={sentences([warning])} />
                   </span>
                 </p>
               ))}

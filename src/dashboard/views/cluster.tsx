@@ -4,7 +4,7 @@ import { act } from "../live/actions.ts";
 import { overview } from "../live/overview.ts";
 import { permissions } from "../live/permission.ts";
 import { CLUSTER, clientOf, session, token } from "../live/session.ts";
-import { count, plural } from "../model/format.ts";
+import { count, plural, sentences } from "../model/format.ts";
 import { memberCommands } from "../model/member-commands.ts";
 import { Actions } from "../parts/actions.tsx";
 import { Button, Empty, Panel } from "../parts/basics.tsx";
@@ -13,6 +13,7 @@ import { LastBackup } from "../parts/cluster/last-backup.tsx";
 import { ReplicaTable } from "../parts/cluster/replica-table.tsx";
 import { Tokens } from "../parts/cluster/tokens.tsx";
 import { Command } from "../parts/command.tsx";
+import { Prose } from "../parts/prose.tsx";
 import { Ring } from "../parts/ring.tsx";
 
 function Drill() {
@@ -112,7 +113,7 @@ export function ClusterView() {
         <LastBackup at={seen.last_backup_at} />
         {warnings.map((warning) => (
           <p key={warning} class="warning">
-            {warning}
+            <Prose text={sentences([warning])} />
           </p>
         ))}
       </header>

@@ -59,6 +59,9 @@ export function FileView({ id }: DetailProps) {
           </Fact>
           <Fact name="Used by" wide>
             <UsedBy file={file} named={named.answer.value.value} />
+            {file.task_count + file.circuits.length > 0 && (
+              <small>A file can't be deleted while a task or circuit uses it.</small>
+            )}
           </Fact>
         </dl>
       )}

@@ -127,7 +127,7 @@ function Figures(seen: Overview) {
       <Figure
         title="Failed"
         value={tasks.failed ?? 0}
-        of={(tasks.expired ?? 0) > 0 ? `and ${shortCount(tasks.expired ?? 0)} expired` : "and not retried"}
+        of={`in total${tasks.expired ? `, and ${shortCount(tasks.expired)} expired` : ""}`}
         to={list("failed")}
         tone="failed"
       />

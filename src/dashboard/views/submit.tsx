@@ -6,10 +6,9 @@ import type { CircuitView, RegisteredCircuit } from "../../api/circuits.ts";
 import { readCircuits } from "../live/circuits.ts";
 import { permissions } from "../live/permission.ts";
 import { useQuery } from "../live/query.ts";
-import { plural } from "../model/format.ts";
-import { sealArguments } from "../model/tasks/commands.ts";
+import { plural, sentences } from "../model/format.ts";
 import { Empty, Fact, Failure, Loading } from "../parts/basics.tsx";
-import { CliCommand } from "../parts/command.tsx";
+import { SealCommand } from "../parts/command.tsx";
 import { Hidden } from "../parts/hidden.tsx";
 import { Prose } from "../parts/prose.tsx";
 import { Submission } from "../parts/submit/submission.tsx";
@@ -103,7 +102,7 @@ function About({ circuit }: { readonly circuit: CircuitView }) {
       <Keys setup={circuit.setup} />
       {warnings.map((warning) => (
         <p key={warning} class="waiting">
-          <Prose text={warning} />
+          <Prose text={sentences([warning])} />
         </p>
       ))}
     </aside>
@@ -117,9 +116,8 @@ function SealedOnly({ circuit }: { readonly circuit: RegisteredCircuit }) {
     <div class="note muted">
       <p>
         <strong>{name} accepts only sealed tasks.</strong> This page can't seal an input, so use the CLI.
-        Replace POOL_KEY with the pools' public key, which starts with <code>age1</code>.
       </p>
-      <CliCommand words={sealArguments({ circuit: name, verified: system !== "external" }, circuit)} />
+      <SealCommand task={{ circuit: name, verified: system !== "external" }} />
     </div>
   );
 }

@@ -34,7 +34,9 @@ export function circuitsPage(
   for (const circuit of circuits.all()) {
     if (circuit.name <= cursor || circuit.digest === undefined || !mayUseCircuit(circuit.name, by)) continue;
     const stored = circuits.definition(circuit.name) ?? {};
-    const { verifying_key: _, ...definition } = stored;
+    const { verifying_key: key, ...rest } = stored;
+    const { curve } = Object(key);
+    const definition = typeof curve === "string" ? { ...rest, curve } : rest;
     const full = page.full || signals >= SIGNALS_READ_MAX;
     signals += signalCount(stored);
     if (!full && page.add(viewOf(circuit, definition, inputs && circuits.inputs(circuit.name)))) continue;

@@ -1,8 +1,5 @@
 /** Builds the arguments of the `troika` commands that do what the page can't, because it holds no keys. */
-import type { CircuitView } from "../../../api/circuits.ts";
 import type { TaskView } from "../../../api/tasks.ts";
-import { rootOf } from "../../../proofs/inputs/signal-input.ts";
-import { isPostQuantum } from "../../../util/recipients.ts";
 import { shellWord } from "../../../util/shell.ts";
 
 type Task = Pick<TaskView, "task_id" | "circuit" | "sealed_to" | "files" | "verified">;
@@ -11,20 +8,17 @@ type Task = Pick<TaskView, "task_id" | "circuit" | "sealed_to" | "files" | "veri
 const identityOf = ({ sealed_to, verified }: Partial<Task>): readonly string[] =>
   sealed_to !== undefined && verified === false ? ["--identity KEY_FILE"] : [];
 
-/** Submits a sealed task like this one. Unless `sealed_to` is a complete key, the user has to fill in the pools'. */
-export function sealArguments(
-  task: Partial<Task> & Pick<Task, "circuit">,
-  definition: CircuitView | undefined,
-): string {
-  const signals = (definition?.source === "registered" && definition.signals) || [];
-  const inputs = new Set(signals.flatMap(({ name, from }) => (from === "input" ? rootOf(name) : [])));
-  const { circuit, files = {}, sealed_to = "POOL_KEY" } = task;
+/**
+ * Submits a sealed task like this one. It takes neither the recipient nor the public inputs' names from the cluster,
+ * which could use them to read the input.
+ */
+export function sealArguments(task: Partial<Task> & Pick<Task, "circuit">): string {
+  const { circuit, files = {} } = task;
   return [
     `submit ${shellWord(circuit)} @input.json`,
     ...Object.keys(files).map((name) => `--file ${name}=FILE`),
-    `--seal ${isPostQuantum(sealed_to) ? "POOL_KEY" : shellWord(sealed_to)}`,
-    ...(inputs.size === 0 ? [] : [`--public ${shellWord([...inputs].join())}`]),
-    ...identityOf({ ...task, sealed_to }),
+    "--seal POOL_KEY",
+    ...identityOf({ ...task, sealed_to: "POOL_KEY" }),
   ].join(" ");
 }
 

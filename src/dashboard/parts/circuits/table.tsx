@@ -58,7 +58,7 @@ function Load({ row: { name: circuit, load } }: { readonly row: CircuitRow }) {
         )}
       </td>
       <td class="load">
-        {tasks(leased, "proving", PROVING)}
+        {tasks(leased, "assigned", PROVING)}
         {finish_ms !== undefined && <small>about {roughDuration(Math.max(1_000, finish_ms))} left</small>}
         {repair !== undefined && <small class="prover-problem reason">{repairText(repair)}</small>}
       </td>
@@ -77,7 +77,7 @@ function Load({ row: { name: circuit, load } }: { readonly row: CircuitRow }) {
 }
 
 function Circuit({ row, changed }: { readonly row: CircuitRow; readonly changed: () => unknown }) {
-  const { name, kind, paused, retired, isSealedOnly, warnings } = row;
+  const { name, kind, paused, retired, failing, isSealedOnly, warnings } = row;
   return (
     <tbody data-circuit={name}>
       <tr>
@@ -86,7 +86,8 @@ function Circuit({ row, changed }: { readonly row: CircuitRow; readonly changed:
           <small>{warnings.length === 0 ? kind : `${kind}, ${plural(warnings.length, "caveat")}`}</small>
         </td>
         <td>
-          <Status of={paused ? "paused" : retired ? "retired" : "active"} />
+          <Status of={failing ? "failing" : paused ? "paused" : retired ? "retired" : "active"} />
+          {failing && paused && <small>and paused</small>}
           {retired && <small>accepts no new tasks</small>}
           {!retired && isSealedOnly && <small>accepts only sealed tasks</small>}
         </td>

@@ -5,35 +5,30 @@
 
 import type { ComponentChildren } from "preact";
 import { useEffect, useRef } from "preact/hooks";
-import { absentPoolsText, type Blocker, blockerOf, blockerText } from "../../../api/blockers.ts";
-import type { Finding } from "../../../api/findings/finding.ts";
+import { absentPoolsText, type Blocker, blockerText } from "../../../api/blockers.ts";
 import type { Overview, ReplicaOverview } from "../../../api/overview.ts";
 import { FAILED_MAX, RECENT_MS, readFailures } from "../../live/failures.ts";
 import { injectFault } from "../../live/faults.ts";
-import { overview } from "../../live/overview.ts";
+import { failure, overview } from "../../live/overview.ts";
 import { faultsRefused, permissions } from "../../live/permission.ts";
-import { useQuery, useSlowQuery } from "../../live/query.ts";
+import { type QueryState, useQuery, useSlowQuery } from "../../live/query.ts";
 import { client, session } from "../../live/session.ts";
 import { ownBlockers } from "../../live/verdict.ts";
-import {
-  blockersAmong,
-  detailOf,
-  failureGroups,
-  namesOf,
-  shownFindings,
-  shownGroups,
-} from "../../model/attention.ts";
+import { blockersAmong, detailOf, failureGroups, namesOf, shownGroups } from "../../model/attention.ts";
+import { type ShownFinding, shownFindings } from "../../model/concerns.ts";
 import { dayAndClock, plural, sentences } from "../../model/format.ts";
 import { sum } from "../../model/history.ts";
 import { problemOf } from "../../model/replica.ts";
 import { PROVING, WAITING } from "../../model/tasks/phases.ts";
 import { href } from "../../routes.ts";
-import { Age, Panel } from "../basics.tsx";
+import { Age, Loading, Panel } from "../basics.tsx";
 import { PartlyHidden } from "../hidden.tsx";
 import { Icon, type IconName } from "../icon.tsx";
 import { Prose } from "../prose.tsx";
 
 const GROUPS_MAX = 4;
+/** How often we check that the listed tasks still exist. The overview's counters don't show deletions. */
+const RECHECK_MS = 10_000;
 
 function Item({
   icon,
@@ -84,33 +79,68 @@ function ReplicaProblem({ replica }: { readonly replica: ReplicaOverview }) {
   );
 }
 
-/** Fetches a list, and refetches it only when the overview counters selected by `numbersOf` change. */
+/**
+ * Fetches a list, and refetches it only when the overview counters selected by `numbersOf` change.
+ *
+ * @param mayShrink Whether the value has entries that can disappear without changing those counters.
+ */
 function useListOf<Value>(
   key: string,
   numbersOf: (overview: Overview | undefined) => unknown,
   fetchValue: (signal: AbortSignal) => Promise<Value>,
-): Value | undefined {
+  mayShrink: (value: Value) => boolean = () => false,
+): QueryState<Value> {
   const numbers = (): string => JSON.stringify(numbersOf(overview.peek()));
-  const seen = useRef("");
+  const seen = useRef({ numbers: "", at: 0 });
   const { answer } = useQuery(
     key,
     (signal) => {
-      seen.current = numbers();
+      seen.current = { numbers: numbers(), at: Date.now() };
       return fetchValue(signal);
     },
-    () => seen.current === numbers(),
+    (value) =>
+      seen.current.numbers === numbers() && !(mayShrink(value) && Date.now() - seen.current.at > RECHECK_MS),
   );
-  return answer.value.value;
+  return answer.value;
+}
+
+/** Shows a list's items, and whether it is loading or has failed to load, so that it isn't taken for empty. */
+function Loaded({
+  what,
+  list: { error, stale },
+  children,
+}: {
+  readonly what: string;
+  readonly list: QueryState<unknown>;
+  readonly children: ComponentChildren;
+}) {
+  return (
+    <>
+      {children}
+      {error !== undefined && (
+        <Item icon="warning" tone="waiting" detail={sentences([error.message])}>
+          The {what} can't be loaded
+        </Item>
+      )}
+      {error === undefined && stale && (
+        <li class="loading">
+          <Loading />
+        </li>
+      )}
+    </>
+  );
 }
 
 function Failures() {
-  const failed = useListOf(
+  const list = useListOf(
     "recent failures",
     // The overview may omit task counts when tenants are isolated, so fall back on the log index.
     (seen) => seen?.tasks?.failed ?? seen?.applied_index,
     readFailures,
+    ({ tasks }) => tasks.length > 0,
   );
-  return shownGroups(failureGroups(failed?.tasks ?? []), GROUPS_MAX).map((group) => {
+  const failed = list.value;
+  const items = shownGroups(failureGroups(failed?.tasks ?? []), GROUPS_MAX).map((group) => {
     const { reason, worker_id, circuit, count, last } = group;
     return (
       <Item
@@ -131,6 +161,11 @@ function Failures() {
       </Item>
     );
   });
+  return (
+    <Loaded what="failed tasks" list={list}>
+      {items}
+    </Loaded>
+  );
 }
 
 /**
@@ -155,7 +190,7 @@ function PastFailures() {
  */
 function OpenTasks() {
   const { seesAll } = permissions.value;
-  const open = useListOf(
+  const list = useListOf(
     `open tasks ${seesAll}`,
     (seen) => seen?.tasks ?? seen?.applied_index,
     (signal) => {
@@ -163,18 +198,19 @@ function OpenTasks() {
       return client.peek().tasks.list({ ...filter, ...(seesAll && { attempted: true }), signal });
     },
   );
+  const { value: open, error, stale } = list;
   useEffect(() => {
-    ownBlockers.value = seesAll ? [] : blockersAmong(open?.items ?? []);
+    if (!seesAll) ownBlockers.value = error ? "failed" : stale ? "loading" : blockersAmong(open?.items ?? []);
     return () => {
-      ownBlockers.value = [];
+      ownBlockers.value = "loading";
     };
-  }, [open, seesAll]);
+  }, [list, seesAll]);
   // Leave out `worker_id`. On an unfinished task, it refers to the worker running the next attempt, not the
   // one that failed.
   const retried = (open?.items ?? []).flatMap(({ error, error_code, circuit }) =>
     error === undefined ? [] : [{ error, error_code, circuit }],
   );
-  return shownGroups(failureGroups(retried), GROUPS_MAX).map((group) => {
+  const items = shownGroups(failureGroups(retried), GROUPS_MAX).map((group) => {
     const { reason, circuit, count } = group;
     return (
       <Item key={`${reason} ${circuit}`} icon="warning" tone="waiting" detail={detailOf(group)}>
@@ -185,16 +221,21 @@ function OpenTasks() {
       </Item>
     );
   });
+  return (
+    <Loaded what="unfinished tasks" list={list}>
+      {items}
+    </Loaded>
+  );
 }
 
 function UnresponsiveWorkers() {
-  const silent = useListOf(
+  const list = useListOf(
     "silent workers",
     (seen) => seen?.workers,
     (signal) =>
       client.peek().workers.list({ state: "suspect", consistency: "stale", limit: GROUPS_MAX, signal }),
   );
-  return silent?.items.map(({ worker_id }) => (
+  const items = list.value?.items.map(({ worker_id }) => (
     <Item
       key={worker_id}
       icon="warning"
@@ -204,6 +245,11 @@ function UnresponsiveWorkers() {
       <a href={href("provers", worker_id)}>{worker_id}</a> is silent
     </Item>
   ));
+  return (
+    <Loaded what="silent workers" list={list}>
+      {items}
+    </Loaded>
+  );
 }
 
 function BlockerItem(blocker: Blocker) {
@@ -239,23 +285,16 @@ function BlockerItem(blocker: Blocker) {
   );
 }
 
-function FindingItem({ finding, seen }: { readonly finding: Finding; readonly seen: Overview }) {
-  const { code, subject, title, details } = finding;
-  const blocker = blockerOf(finding, seen);
+function FindingItem({ finding, seen }: { readonly finding: ShownFinding; readonly seen: Overview }) {
+  const { code, urgent, subject, title, details, blocker } = finding;
   if (blocker !== undefined) return <BlockerItem {...blocker} />;
   const detail = details.length === 0 ? undefined : <Prose text={sentences(details)} />;
   const linked = (to: string, text: ComponentChildren = detail) => (
-    <Item icon="cross" tone="failed" detail={text}>
+    <Item icon={urgent ? "cross" : "warning"} tone={urgent ? "failed" : "waiting"} detail={text}>
       <a href={to}>{title}</a>
     </Item>
   );
   switch (code) {
-    case "no-quorum":
-    case "no-leader":
-    case "no-fault-tolerance":
-    case "tasks-rejected":
-      // The headline shows it.
-      return null;
     case "replica-down": {
       const replica = seen.replicas.find(({ node_id }) => node_id === subject);
       return (
@@ -267,10 +306,18 @@ function FindingItem({ finding, seen }: { readonly finding: Finding; readonly se
     }
     case "circuit-failing":
       return linked(href("tasks", undefined, { status: "failed", circuit: subject }));
+    case "workers-broken":
+    case "no-worker":
+    case "tasks-unmatched":
+    case "circuit-paused":
+      return linked(href("tasks", undefined, { status: WAITING, circuit: subject }));
     case "worker-failing":
       return linked(href("provers", subject), "Its page shows the tasks and the last error.");
     case "pools-lost":
       return linked(href("provers", undefined, { state: "dead" }));
+    case "no-quorum":
+    case "no-leader":
+    case "tasks-rejected":
     case "file-store-failing":
       return (
         <Item icon="cross" tone="failed" detail={detail}>
@@ -289,13 +336,14 @@ function FindingItem({ finding, seen }: { readonly finding: Finding; readonly se
 export function Attention({ seen }: { readonly seen: Overview }) {
   const { tasks, workers, source } = seen;
   const { seesAll } = permissions.value;
-  const groups = Map.groupBy(shownFindings(seen), ({ code, subject }) => `${code} ${subject}`);
+  const own = ownBlockers.value;
+  const groups = Map.groupBy(
+    shownFindings(seen, typeof own === "string" ? [] : own),
+    ({ code, subject }) => `${code} ${subject}`,
+  );
   return (
     <Panel title="Needs attention" name="problems">
       <ul class="attention">
-        {ownBlockers.value.map((blocker) => (
-          <BlockerItem key={`${blocker.kind} ${blocker.circuit}`} {...blocker} />
-        ))}
         {Array.from(groups, ([key, findings]) =>
           findings.map((finding, nth) => <FindingItem key={`${key} ${nth}`} finding={finding} seen={seen} />),
         ).flat()}
@@ -304,7 +352,11 @@ export function Attention({ seen }: { readonly seen: Overview }) {
         {seesAll && (workers?.suspect ?? 0) > 0 && <UnresponsiveWorkers />}
       </ul>
       <p class="nothing muted">
-        Nothing{source !== undefined && tasks !== undefined ? <PastFailures /> : "."}
+        {failure.value !== undefined ? (
+          "Unknown until the server responds."
+        ) : (
+          <>Nothing{source !== undefined && tasks !== undefined ? <PastFailures /> : "."}</>
+        )}
       </p>
       <PartlyHidden what="other tasks, the workers and the totals" />
     </Panel>

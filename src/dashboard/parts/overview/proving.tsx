@@ -2,6 +2,7 @@
 import { useEffect, useRef } from "preact/hooks";
 import { provingSince } from "../../../api/task-times.ts";
 import type { TaskView } from "../../../api/tasks.ts";
+import { failure } from "../../live/overview.ts";
 import { useEveryRefresh, useQuery } from "../../live/query.ts";
 import { client } from "../../live/session.ts";
 import { readEarly } from "../../live/throttle.ts";
@@ -89,7 +90,13 @@ export function BeingProved({
         )
       }
     >
-      {shown === 0 ? <p class="muted">Nothing right now.</p> : <Tasks shown={shown} workers={workers} />}
+      {shown === 0 ? (
+        <p class="muted">
+          {failure.value === undefined ? "Nothing right now." : "Unknown until the server responds."}
+        </p>
+      ) : (
+        <Tasks shown={shown} workers={workers} />
+      )}
     </Panel>
   );
 }

@@ -1,5 +1,4 @@
 /** The form's controls for attaching files. */
-import type { Signal } from "@preact/signals";
 import { useId } from "preact/hooks";
 import type { RegisteredCircuit } from "../../../api/circuits.ts";
 import type { FieldError } from "../../../api/problem.ts";
@@ -9,19 +8,17 @@ import { IconButton } from "../basics.tsx";
 import { Errors } from "./input.tsx";
 
 export function Attachments({
-  of: attachments,
+  all,
+  set,
   circuit,
   errors,
 }: {
-  readonly of: Signal<readonly Attachment[]>;
+  readonly all: readonly Attachment[];
+  readonly set: (next: readonly Attachment[]) => void;
   readonly circuit: RegisteredCircuit;
   readonly errors: readonly FieldError[];
 }) {
   const id = useId();
-  const set = (next: readonly Attachment[]): void => {
-    attachments.value = next;
-  };
-  const all = attachments.value;
   const read = namesRead(circuit);
   return (
     <fieldset class="group" aria-describedby={id}>

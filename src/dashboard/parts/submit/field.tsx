@@ -1,7 +1,7 @@
 /** Renders the fields of a schema-generated form. */
 import { useSignal } from "@preact/signals";
 import type { ComponentChildren } from "preact";
-import { useId } from "preact/hooks";
+import { useId, useRef } from "preact/hooks";
 import type { FieldError } from "../../../api/problem.ts";
 import {
   type Draft,
@@ -238,6 +238,7 @@ function Group({
 function ObjectFields({ draft, label, pointer, required, form, change }: FieldProps<ObjectDraft>) {
   const { field, entries } = draft;
   const isPasting = useSignal(false);
+  const buttons = useRef<HTMLDivElement>(null);
   const togglePasting = (): void => {
     isPasting.value = !isPasting.peek();
   };
@@ -284,7 +285,7 @@ function ObjectFields({ draft, label, pointer, required, form, change }: FieldPr
               </li>
             ))}
           </ol>
-          <div class="add">
+          <div class="add" ref={buttons}>
             <Button icon="plus" tone="quiet" onClick={() => setEntries([...entries, entryOf(field, "")])}>
               Add
             </Button>
@@ -301,6 +302,7 @@ function ObjectFields({ draft, label, pointer, required, form, change }: FieldPr
               fill={(pasted) => {
                 setEntries(pasted);
                 togglePasting();
+                buttons.current?.querySelector<HTMLElement>("button:last-child")?.focus();
               }}
             />
           )}

@@ -5,11 +5,11 @@ import type { Pipeline } from "../../../api/graphs.ts";
 import type { TaskView } from "../../../api/tasks.ts";
 import { hasEnded } from "../../../state-machine/task-status.ts";
 import { permissions } from "../../live/permission.ts";
-import { sealArguments } from "../../model/tasks/commands.ts";
+import { isUnread } from "../../model/attachments.ts";
 import { needsDeletedStep, obstacleOf } from "../../model/tasks/pipeline.ts";
 import { href } from "../../routes.ts";
 import { Id } from "../basics.tsx";
-import { CliCommand } from "../command.tsx";
+import { SealCommand } from "../command.tsx";
 
 export interface Advice {
   readonly content: ComponentChildren;
@@ -19,7 +19,7 @@ export interface Advice {
 
 const final = (text: ComponentChildren): Advice => ({ isFinal: true, content: <p>{text}</p> });
 
-function inputAdvice(task: TaskView, circuit: CircuitView | undefined): Advice {
+function inputAdvice(task: TaskView): Advice {
   if (!permissions.value.mayChange("submitter", task))
     return final("A retry would use the same input, so its owner has to submit a corrected one.");
   if (task.sealed_to === undefined)
@@ -38,7 +38,7 @@ function inputAdvice(task: TaskView, circuit: CircuitView | undefined): Advice {
           A retry would use the same input. This page can't seal one, so submit the corrected input with the
           CLI:
         </p>
-        <CliCommand words={sealArguments(task, circuit)} />
+        <SealCommand task={task} />
       </>
     ),
   };
@@ -81,9 +81,11 @@ export function adviceFor(
   circuit: CircuitView | undefined,
   pipeline: Pipeline | undefined,
 ): Advice | undefined {
-  const { task_id, status, error_code } = task;
+  const { task_id, status, error_code, files = {} } = task;
   if (!hasEnded(status) || status === "completed") return undefined;
-  if (status === "failed" && error_code === "invalid-input") return inputAdvice(task, circuit);
+  const hasUnread =
+    error_code === "files-missing" && Object.keys(files).some((name) => isUnread(name, circuit));
+  if (status === "failed" && (error_code === "invalid-input" || hasUnread)) return inputAdvice(task);
   if (pipeline === undefined) return undefined;
   // A step can also be missing because it didn't fit in the response, or because this token can't see it.
   const isWhole = !pipeline.truncated && permissions.value.limit === undefined;

@@ -87,16 +87,18 @@ function hasCalldata(circuit: CircuitResponse): boolean {
 function Calldata({ task, circuit }: Props) {
   const text = useSignal<string | undefined>(undefined);
   if (!hasCalldata(circuit)) return null;
-  if (text.value !== undefined) return <Command text={text.value} what="the calldata" />;
   const show = () =>
     act("Read the calldata", async () => {
       const options = { file: "calldata", consistency: "stale" } as const;
       text.value = String(await client.peek().tasks.proof(task.task_id, options));
     });
   return (
-    <p class="actions">
-      <Button onClick={show}>Calldata for a verifier contract</Button>
-    </p>
+    <>
+      <p class="actions">
+        <Button onClick={show}>Calldata for a verifier contract</Button>
+      </p>
+      {text.value !== undefined && <Command text={text.value} what="the calldata" />}
+    </>
   );
 }
 

@@ -58,7 +58,7 @@ function Queue({ task: { circuit, waiting } }: Props) {
       <a href={list}>{plural(demand.waiting, "task")}</a> {demand.waiting === 1 ? "is" : "are"} waiting for{" "}
       {circuit}, including this one. <a href={href("provers")}>{plural(demand.provers, "worker")}</a> with{" "}
       {plural(demand.slots, "slot")} {demand.provers === 1 ? "supports" : "support"} it, and{" "}
-      {count(demand.leased)} of its tasks {demand.leased === 1 ? "is" : "are"} being proved.
+      {count(demand.leased)} of its tasks {demand.leased === 1 ? "is" : "are"} assigned.
     </p>
   );
 }
@@ -93,8 +93,8 @@ function Reasons({ task }: Props) {
   if (!isQueued(status)) return <Reason task={task} />;
   const delayed =
     task.waiting?.for !== "retry" && not_before !== undefined && not_before > (overview.value?.now ?? "");
-  // If the circuit has no worker at all, `Reason` already says so, and only further needs are news.
-  const isRepeated = task.waiting?.for === "worker" && (task.requires ?? task.files) === undefined;
+  // A task is also unmatched if its circuit has no worker at all, so only further needs are news.
+  const hasNeeds = task.waiting?.for === "matching-worker" || (task.requires ?? task.files) !== undefined;
   return (
     <>
       <Reason task={task} />
@@ -104,7 +104,7 @@ function Reasons({ task }: Props) {
           under <a href={href("circuits")}>Circuits</a>.
         </p>
       )}
-      {unmatched && !isRepeated && <Unmatched task={task} />}
+      {unmatched && hasNeeds && <Unmatched task={task} />}
       {delayed && (
         <p>This task will not be assigned before {moment(Date.parse(not_before), Date.now(), true)}.</p>
       )}

@@ -3,14 +3,14 @@
 import { signal } from "@preact/signals";
 import type { BulkDone, TaskView } from "../../../api/tasks.ts";
 import { hasCode } from "../../../client/errors.ts";
-import { type Client, ClientError } from "../../../client/index.ts";
+import { ClientError } from "../../../client/index.ts";
 import { allows, type TaskAction } from "../../../state-machine/task-status.ts";
 import { act, notify, warn } from "../../live/actions.ts";
 import { client } from "../../live/session.ts";
 import { plural, sentences } from "../../model/format.ts";
 import { actions } from "../../model/tasks/actions.ts";
-import { changeExactly, countMatches } from "../../model/tasks/bulk.ts";
-import { bulkFilter, type Filter } from "../../model/tasks/filter.ts";
+import { planAction, responsesTo } from "../../model/tasks/bulk.ts";
+import type { Filter } from "../../model/tasks/filter.ts";
 import { type Route, route } from "../../routes.ts";
 import { confirm } from "../dialog.tsx";
 
@@ -56,9 +56,23 @@ function explainLoss(error: unknown): never {
 
 type Shown = Pick<TaskView, "task_id" | "status">;
 
+/** Sends an action for tasks in the status that was shown. A single task is canceled in any open status. */
+async function sendShown(action: TaskAction, shown: readonly Shown[], dryRun: boolean): Promise<BulkDone> {
+  const { tasks } = client.peek();
+  const filter = { tasks: shown.map(({ task_id, status }) => ({ task_id, status })) };
+  // Disable retries. If a response were lost, a retry would report the changed tasks as skipped.
+  const done = await (dryRun
+    ? tasks.bulk({ action, filter, dry_run: true })
+    : tasks.bulk({ action, filter }, { retry_for_ms: 0 }).catch(explainLoss));
+  const [only, ...others] = shown;
+  if (action !== "cancel" || done.skipped === 0 || only === undefined || others.length > 0) return done;
+  const now = await tasks.get(only.task_id);
+  return now.status !== only.status && allows(now.status, action) ? sendShown(action, [now], dryRun) : done;
+}
+
 /**
- * Applies an action to the tasks that still have the status that was shown. Unless it is harmless and has no
- * further effects, the user confirms it first.
+ * Applies an action to the tasks that a screen shows. Unless it is harmless and has no further effects, the user
+ * confirms it first.
  *
  * @param ask Shows the confirmation, given the number of tasks and the further effects.
  * @returns The response, or undefined if the action wasn't carried out.
@@ -69,16 +83,14 @@ export async function changeShown(
   ask: (tasks: number, notes: readonly string[]) => Promise<boolean>,
 ): Promise<BulkDone | undefined> {
   const { verb, done, dangerous } = actions[action];
-  const request = { action, filter: { tasks: shown.map(({ task_id, status }) => ({ task_id, status })) } };
   const screen = route.peek();
-  const plan = await act(verb, () => client.peek().tasks.bulk({ ...request, dry_run: true }));
+  const plan = await act(verb, () => sendShown(action, shown, true));
   if (plan === undefined || hasLeft(screen)) return undefined;
   const { matched, warnings = [] } = plan;
   if (matched === 0) report(`Nothing can be ${done}`, false, warnings);
   if (matched === 0 || ((dangerous || warnings.length > 0) && !(await ask(matched, warnings))))
     return undefined;
-  // Disable retries. If a response were lost, a retry would report the changed tasks as skipped.
-  return act(verb, () => client.peek().tasks.bulk(request, { retry_for_ms: 0 }).catch(explainLoss));
+  return act(verb, () => sendShown(action, shown, false));
 }
 
 /** Shows the outcome of {@link changeShown}. `success` replaces the usual text if nothing was skipped. */
@@ -109,57 +121,46 @@ export async function changeSelected(action: TaskAction, selected: readonly Show
   return true;
 }
 
+/** Says how many tasks were skipped. The cluster's reasons count only the tasks of one request. */
+function skipsOf(action: TaskAction, skipped: number, parts: readonly BulkDone[]): readonly string[] {
+  if (skipped <= 0) return [];
+  const tasks = plural(skipped, "task was", "tasks were");
+  const reason = `${skipped === 1 ? "it" : "they"} had changed or can't be ${actions[action].done}`;
+  return parts.find((part) => part.skipped === skipped)?.warnings ?? [`${tasks} skipped, because ${reason}`];
+}
+
 /**
- * Applies an action to all tasks that match a filter, after the user confirms how many there are. If that
- * number changes in the meantime, we stop and ask again.
+ * Applies an action to the tasks that match a filter now, after the user confirms how many there are.
  *
  * @returns Whether the action was carried out.
  */
 export async function changeAll(action: TaskAction, filter: Filter): Promise<boolean> {
   const { verb, done } = actions[action];
-  const selection = { action, filter: bulkFilter(filter) };
+  const { tasks } = client.peek();
   const screen = route.peek();
-  let before: readonly string[] = [];
-  let [changed, skipped] = [0, 0];
-  const [effects, reasons]: [string[], string[]] = [[], []];
-  const bulk: Client["tasks"]["bulk"] = async (request, options) => {
-    const sent = client.peek().tasks.bulk(request, options);
-    const part = await (request.dry_run ? sent : sent.catch(explainLoss));
-    if (part.dry_run) effects.push(...(part.warnings ?? []));
-    else if (part.skipped > 0) {
-      skipped += part.skipped;
-      reasons.push(...(part.warnings ?? []));
-    }
-    return part;
-  };
-  for (;;) {
-    effects.length = 0;
-    const counted = await act(verb, () => countMatches(bulk, selection));
-    if (counted === undefined) return changed > 0;
-    const { matched, changeable: total } = counted;
-    if (total === 0 && changed === 0) {
-      report(`None of the matching tasks can be ${done}`, false, effects);
-      return false;
-    }
-    if (total === 0 || (changed > 0 && route.peek() !== screen)) break;
-    if (hasLeft(screen)) return false;
-    if (!(await confirmAction(action, total, [...before, ...effects]))) return changed > 0;
-    const stopping = new AbortController();
-    const onChanged = (count: number): void => {
-      progress.value = { action, changed: count, total, stop: () => stopping.abort() };
-    };
-    onChanged(0);
-    const ended = await act(verb, () =>
-      changeExactly(bulk, selection, matched, { signal: stopping.signal, onChanged }),
-    );
-    progress.value = undefined;
-    if (ended === undefined) return true;
-    changed += ended.changed;
-    if (!ended.differs) break;
-    before = [
-      `The number of matching tasks has changed${changed === 0 ? ", so no task was changed" : ` after ${plural(changed, "task")}`}`,
-    ];
+  const plan = await act(verb, () => planAction(tasks, action, filter));
+  if (plan === undefined || hasLeft(screen)) return false;
+  const { batches, matched, changeable: total, notes } = plan;
+  if (total === 0) report(`None of the matching tasks can be ${done}`, false, notes);
+  if (total === 0 || !(await confirmAction(action, total, notes))) return false;
+  const stopping = new AbortController();
+  const parts: BulkDone[] = [];
+  let changed = 0;
+  async function run(): Promise<boolean> {
+    progress.value = { action, changed, total, stop: () => stopping.abort() };
+    for (const batch of batches)
+      for await (const part of responsesTo(tasks, { action, filter: batch })) {
+        parts.push(part);
+        changed += part.changed;
+        if (stopping.signal.aborted) return false;
+        progress.value = { ...progress.value, changed };
+      }
+    return true;
   }
-  report(result(action, changed), changed > 0 && skipped === 0, reasons);
+  const isComplete = await act(verb, () => run().catch(explainLoss));
+  progress.value = undefined;
+  if (isComplete)
+    report(result(action, changed), changed >= matched, skipsOf(action, matched - changed, parts));
+  else if (parts.length > 0) warn(`${result(action, changed)} before the action stopped.`);
   return true;
 }

@@ -58,9 +58,8 @@ function Row({
         {task.waiting?.interruptions && (
           <small>moved back after {task.waiting.interruptions} interruptions</small>
         )}
-        {task.unmatched && (
-          <small>{task.waiting?.for === "worker" ? "no worker" : "no worker matches"}</small>
-        )}
+        {task.waiting?.for === "worker" && <small>no worker</small>}
+        {task.waiting?.for === "matching-worker" && <small>no worker matches</small>}
       </td>
       <td>
         <TaskLink of={task} />
