@@ -45,7 +45,7 @@ function add(machine: Machine, taskId: string, more: Partial<SubmitTask["task"]>
   machine.submit({ task_id: taskId, circuit: "c", registered: true, ...more });
 }
 
-function report(machine: Machine, leaseId: string, phase: "proving" | "waiting"): void {
+function report(machine: Machine, leaseId: string, phase: "fetching" | "proving" | "waiting"): void {
   machine.apply({ type: "start-leases", lease_ids: [leaseId], reports: [{ lease_id: leaseId, phase }] });
 }
 
@@ -75,6 +75,28 @@ export const SCENES: Readonly<Record<string, (machine: Machine) => readonly Hist
       fail(machine, "a", 1, "machine");
       machine.time += MINUTE;
     }
+    return undefined;
+  },
+  "one task crashes in a slot beside a long proof"(machine) {
+    const abilities = { capabilities: ["phases"], circuits: ["c"], labels: {} };
+    const worker = { worker_id: "w", boot_id: "boot-1", max_concurrent_tasks: 3, ...abilities };
+    machine.apply({ type: "register-worker", worker });
+    machine.submit({ task_id: "long", circuit: "c" });
+    for (const leaseId of machine.grant("w", 1)) report(machine, leaseId, "proving");
+    machine.submit({ task_id: "crashes", circuit: "c" });
+    for (const _ of range(12)) {
+      fail(machine, "w", 2, "machine");
+      machine.pass(2 * MINUTE);
+    }
+    return undefined;
+  },
+  "a started proof waits during a drain"(machine) {
+    join(machine, "w", 1);
+    add(machine, "t");
+    const leaseIds = machine.grant("w", 1);
+    for (const leaseId of leaseIds) report(machine, leaseId, "proving");
+    machine.apply({ type: "drain-worker", worker_id: "w" });
+    for (const leaseId of leaseIds) report(machine, leaseId, "fetching");
     return undefined;
   },
   "a busy worker is awaited"(machine) {
