@@ -1,4 +1,5 @@
-import { type OpenFile, requireNodeModule } from "./node-files.ts";
+import type { OpenFile } from "./node-files.ts";
+import { requireNodeModule } from "./open-file.ts";
 
 /**
  * Syncs an open file to disk. Yarn's Plug'n'Play doesn't implement `file.sync()`. We use `fsync` only there,

@@ -2,7 +2,11 @@
 
 import { flushHandle } from "./flush-handle.ts";
 import { checkDestination } from "./mistakes.ts";
-import { type OpenFile, requireNodeModule, sourceOf } from "./node-files.ts";
+import type { OpenFile } from "./node-files.ts";
+import { requireNodeModule, sourceOf } from "./open-file.ts";
+
+// The client loads all of its code for local files together.
+export { requireNodeModule, sourceOf, writeAt } from "./open-file.ts";
 
 /**
  * Errors after which we fall back to writing in place. A file can be writable but not replaceable if it is

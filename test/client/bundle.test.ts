@@ -20,7 +20,7 @@ test("the client bundles into a small browser script with only the decoder's lib
     metafile: true,
     logLevel: "silent",
   });
-  // These are loaded only to read a file, to save one in Node, and to erase a tag.
+  // These are loaded only to read a file, to use a local one in Node, and to erase a tag.
   const LAZY = /portable-hash|save-file|erase/;
   const loaded = Object.values(metafile.outputs).filter(({ entryPoint }) => !LAZY.test(entryPoint ?? ""));
   const inputs = loaded.flatMap((output) => Object.keys(output.inputs));

@@ -2,7 +2,7 @@
 import { open, stat } from "node:fs/promises";
 import { FILE_BYTES_MAX } from "../../../src/api/constants.ts";
 import { type FileSource, sha256Of } from "../../../src/client/files.ts";
-import { sourceOf } from "../../../src/client/node-files.ts";
+import { sourceOf } from "../../../src/client/open-file.ts";
 import type { FileContent } from "../../../src/state-machine/file-records.ts";
 import { tarOf } from "../../results/tar.ts";
 
