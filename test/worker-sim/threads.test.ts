@@ -170,7 +170,7 @@ test("a time limit starts only once the thread has started, and so does that of 
   expect(`${output}`).toBe("+\nAbortError\n++\nwritten\n");
 });
 
-// The next two tests guard against crashes caused by rare races. The crashes are hard to reproduce, so the
+// The next three tests guard against crashes caused by rare races. The crashes are hard to reproduce, so the
 // tests check for their preconditions instead. For the first one, see nodejs/node#53238.
 test("thread modules don't use top-level await, which can crash the pool when a thread is terminated", async () => {
   const directory = fileURLToPath(new URL("../..", import.meta.url));
@@ -209,6 +209,23 @@ test("threads require no ES module with a default export, which aborts the pool 
   const { job } = builtIn("preimage", { preimage: ["1", "2"] });
   const output = execFileSync(process.execPath, ["-r", preload, "-e", script, prover, JSON.stringify(job)]);
   expect(`${output}`).toBe("required thread/main.ts: handleJob\nproved\nimported\n");
+});
+
+test("V8 doesn't garbage-collect WebAssembly code during proofs, which can crash the pool", () => {
+  const install = JSON.stringify(new URL("../mutation/install.ts", import.meta.url));
+  const script = `(async () => {
+    if (process.env.MUTATION) (await import(${install})).install(process.env.MUTATION);
+    const threads = (await import(process.argv[1])).startThreads(1, 1);
+    v8.setFlagsFromString("--stress-wasm-code-gc --trace-wasm-code-gc");
+    console.log((await threads.run(JSON.parse(process.argv[2]))).type);
+    await threads.close();
+  })()`;
+  const module = new URL("../../worker-sim/prover/dispatch/threads.ts", import.meta.url).href;
+  const { job } = builtIn("preimage", { preimage: ["1", "2"] });
+  const output = `${execFileSync(process.execPath, ["-e", script, module, JSON.stringify(job)])}`;
+  // Match only the start of a garbage collection. A harmless one may have started while the modules were
+  // loading, before any thread existed, and its end can still appear in the trace.
+  expect(output.match(/Starting GC|proved/g)).toEqual(["proved"]);
 });
 
 test.runIf(process.platform === "linux")(

@@ -5,6 +5,7 @@ const GROTH16 = "prover/groth16";
 const COMMON = "prover/common";
 const BUILT_IN = "prover/runtime";
 const PLONK = "prover/plonk";
+const THREADS = "worker-sim/prover/dispatch/threads.ts";
 const DISPATCH = "worker-sim/prover/dispatch/dispatch.ts";
 const AGREEMENT = "test/prover/groth16/agreement.unit.test.ts";
 const HELPERS = "test/prover/groth16/helpers.unit.test.ts";
@@ -168,6 +169,17 @@ export const prover: readonly Mutation[] = [
     killer: test(
       HELPERS,
       "AVX2 is used only on x64 processors that have it, and with a tested version of Node",
+    ),
+  },
+  {
+    id: "code-freed-twice",
+    fault: "a thread that ends can crash the pool",
+    file: THREADS,
+    before: 'setFlagsFromString("--no-wasm-code-gc");',
+    after: "",
+    killer: test(
+      "test/worker-sim/threads.test.ts",
+      "V8 doesn't garbage-collect WebAssembly code during proofs, which can crash the pool",
     ),
   },
   {
