@@ -25,8 +25,8 @@ const WINDOW_MS = 24 * 3_600_000;
  * a proof is under way.
  */
 function isOneMachine(state: State, circuit: string, tasks: FailedRun["tasks"]): boolean {
-  const [suspect, ...others] = new Set(tasks.map(({ worker_id }) => worker_id));
-  if (others.length > 0) return false;
+  const suspect = tasks[0]?.worker_id;
+  if (tasks.some(({ worker_id }) => worker_id !== suspect)) return false;
   const blamesInputs = tasks.every(({ blames }) => blames === "input");
   return Array.from(state.capacity.serving(circuit, "")).some(
     ({ worker_id }) =>
