@@ -1,4 +1,5 @@
 /** Tests that a public bus is accepted in each of circom's forms: inline, in a file, and in both. */
+import { readFileSync } from "node:fs";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { circuitFiles, recorded } from "../circuits/index.ts";
 import { type SealedFixture, startSealedFixture } from "./sealed-fixture.ts";
@@ -63,6 +64,13 @@ test("--public names a bus's fields from the .sym file, unless the name was regi
   expect(await prove("flat", { p: [1, 2] }, { p: { x: 1, y: 2 }, s: 3 })).toMatchObject({
     status: "completed",
   });
+});
+
+test("--public keeps a bus whole if the name of a field is too long for a signal", async () => {
+  const long = readFileSync(sym, "utf8").replace("p.x", `p.${"x".repeat(63)}`);
+  const flags = ["--native-witness", "--sym", setting.written("long.sym", long), "--public", "p[2]"];
+  expect(await add("long", ...flags)).toMatchObject({ code: 0 });
+  expect(await signalNames("long")).toEqual(["p"]);
 });
 
 test("a sealed task for a versioned name works as `circuits add` suggests, and beside its source", async () => {
