@@ -34,15 +34,18 @@ function omittedFrom(given: Settings, before: Settings, secrets: readonly string
 
 /** @param own The deployed Worker, unless it is new or this is a dry run. */
 export function requireSettingsInPlace(target: DeployTarget, own: Deployed | undefined): void {
+  const local = devVarsFile(dirname(target.path), target.environment);
+  const devVars = readVariables(local) ?? {};
   const places = {
     [`outside [vars] in ${target.path}`]: outsideVars(target.raw),
     ...inEnvironment(),
     "in a .env file": target.ambient,
+    // A local cluster ignores the jurisdiction, so it can only be meant for a deployment.
+    [`in ${local}`]: { JURISDICTION: devVars.JURISDICTION },
   };
   const given = variablesAfter(target, own);
   refuseMisplaced(given, sectionOf(target), places, own?.secrets);
-  const local = devVarsFile(dirname(target.path), target.environment);
-  const lines = omittedFrom(given, readVariables(local) ?? {}, own?.secrets);
+  const lines = omittedFrom(given, devVars, own?.secrets);
   if (lines !== "")
     throw new Problem(
       `Some settings are only in ${local}, which isn't deployed, and their defaults would expose or delete data. Nothing was deployed. Add them ${sectionOf(target)}, with these values or the ones that you want:\n\n${lines}`,

@@ -179,6 +179,17 @@ test.for([SKIP, "--dry-run"])(
   },
 );
 
+test("deploy refuses a jurisdiction that only .dev.vars chooses", async () => {
+  writeFileSync(join(root, ".dev.vars"), "JURISDICTION=eu");
+  configure('vars.JURISDICTION = ""');
+  await expect(attempt({}, "--dry-run")).rejects.toThrow(/JURISDICTION is set in .*\.dev\.vars.*\[vars\]/);
+  expect(uploads).toEqual([]);
+
+  configure('vars.JURISDICTION = "eu"');
+  await attempt({}, "--dry-run");
+  expect(uploads).toHaveLength(1);
+});
+
 test("a first deployment creates nothing for a bad flag, or for another spelling of --dry-run", async () => {
   configure(BUCKET);
   const wrangler = async (given: readonly string[]) => {
