@@ -61,7 +61,8 @@ export async function repeatWrites(url: string, writes: readonly RecordedWrite[]
   const recognitions: Recognition[] = [];
   for (const { method, path, headers, base64, ids } of [...writes, ...withoutKeys]) {
     const body = base64 === "" ? null : Buffer.from(base64, "base64");
-    const response = await fetch(url + path, { method, headers, body });
+    // Clients before 0.18.0 submitted to a second path, which shared its keys with the plain one.
+    const response = await fetch(url + path.replace(/\/strict$/, ""), { method, headers, body });
     recognitions.push({
       request: `${method} ${path}${KEY_HEADER in headers ? " with its key" : ""}`,
       status: response.status,
