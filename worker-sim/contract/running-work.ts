@@ -5,7 +5,7 @@ export class RunningWork {
   readonly #closing = new AbortController();
   readonly #running = new Set<Promise<unknown>>();
   /** Aborted when the prover closes. */
-  readonly signal = this.#closing.signal;
+  readonly signal: AbortSignal = this.#closing.signal;
 
   constructor() {
     setMaxListeners(0, this.signal);
