@@ -3,9 +3,9 @@ import { describe, expect, test } from "vitest";
 import { isFlagged } from "../../src/api/failing-worker.ts";
 import { renderWorker } from "../../src/api/render.ts";
 import { WorkerLiveness } from "../../src/replica/leader/worker-liveness.ts";
-import { createStateMachine } from "../../src/state-machine/index.ts";
 import { RULE } from "../../src/state-machine/rules.ts";
-import { Machine, START } from "./machine.ts";
+import { createMemoryRecords } from "../support/memory-records.ts";
+import { Machine, START, TABLES } from "./machine.ts";
 
 const HOUR_MS = 3_600_000;
 
@@ -20,6 +20,19 @@ function rejectInputs(machine: Machine, count: number, code = "invalid-input", w
 }
 
 const failing = (machine: Machine) => machine.coordinator.failingCircuits(machine.time);
+
+function storedRuns({ coordinator, records }: Machine) {
+  coordinator.takeChanges();
+  return records.get("meta", "meta")?.failed_runs;
+}
+
+/** Returns another replica, which has loaded a copy of the machine's records. */
+function restarted({ coordinator, records, log, time, v }: Machine): Machine {
+  coordinator.takeChanges();
+  const copy = createMemoryRecords();
+  for (const table of TABLES) for (const [key, record] of records.live(table)) copy.put(table, key, record);
+  return Object.assign(new Machine(copy), { log: [...log], time, v });
+}
 
 function withCircuit(rules?: number): Machine {
   const machine = new Machine();
@@ -162,25 +175,40 @@ describe("a circuit that has been proved", () => {
     expect(failing(machine)).toEqual(["merkle"]);
   });
 
-  test("is still failing after a restart", () => {
-    const machine = proved();
-    rejectInputs(machine, 20);
-    machine.coordinator.takeChanges();
-    expect(createStateMachine({ records: machine.records }).failingCircuits(machine.time)).toEqual([
-      "merkle",
-    ]);
-  });
+  test.each([RULE.storesFailedRuns - 1, RULE.storesFailedRuns])(
+    "is still failing after a restart under rules %i",
+    (rules) => {
+      const machine = proved(rules);
+      rejectInputs(machine, 19);
+      expect(failing(restarted(machine))).toEqual([]);
+      rejectInputs(machine, 1);
+      expect(failing(restarted(machine))).toEqual(["merkle"]);
+      machine.pass(24 * HOUR_MS);
+      expect(failing(restarted(machine))).toEqual([]);
+    },
+  );
 
-  test("is reported before an upgrade is finalized, without changing what the replicas store", () => {
+  test("isn't blamed after a restart for failures that a deleted proof has followed", () => {
     const machine = proved(RULE.storesFailedRuns - 1);
     rejectInputs(machine, 20);
-    expect(failing(machine)).toEqual(["merkle"]);
-    for (const rules of [machine.v, RULE.storesFailedRuns]) {
-      machine.v = rules;
-      machine.register("w");
-      machine.coordinator.takeChanges();
-      expect(machine.records.get("meta", "meta")).not.toHaveProperty("failed_runs");
+    proveAndDelete(machine, "fixed");
+    expect(failing(restarted(machine))).toEqual([]);
+  });
+
+  test("is still failing once an upgrade is finalized, and replicas that remember more store the same", () => {
+    const machine = proved(RULE.storesFailedRuns - 1);
+    const [deleted = ""] = rejectInputs(machine, 1, "wasm-mismatch");
+    machine.apply({ type: "delete-task", task_id: deleted });
+    rejectInputs(machine, 1, "wasm-mismatch");
+    const other = restarted(machine);
+    expect(storedRuns(machine)).toBeUndefined();
+    for (const replica of [machine, other]) {
+      replica.v = RULE.storesFailedRuns;
+      replica.register("w");
+      expect(failing(replica)).toEqual(["merkle"]);
     }
+    expect(storedRuns(machine)).toMatchObject([["merkle", { tasks: [{ blames: "circuit" }] }]]);
+    expect(storedRuns(other)).toEqual(storedRuns(machine));
   });
 });
 

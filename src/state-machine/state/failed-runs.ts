@@ -3,10 +3,13 @@
  * `queries/blame.ts` judges circuits by these runs, and no command depends on them.
  */
 import { blamedBy, type FailedRun, type Instant, type MetaRecord, type TaskRecord } from "../records.ts";
+import type { State } from "./state.ts";
 
 /** How many failed tasks a run keeps, which is as many as it takes to blame any circuit. */
 export const RUN_TASKS_MAX = 20;
 const CIRCUITS_MAX = 100;
+/** How many finished tasks `rebuild` reads. */
+const REBUILT_MAX = 200;
 
 export class FailedRuns {
   /** The circuit with the latest failure comes last. */
@@ -16,6 +19,18 @@ export class FailedRuns {
   constructor(stored: MetaRecord["failed_runs"], hasProof: (circuit: string) => boolean) {
     this.byCircuit = new Map(stored);
     this.#hasProof = hasProof;
+  }
+
+  /** Replaces the runs with those that the latest finished tasks show, which are the same on every replica. */
+  rebuild(state: Pick<State, "ended" | "task">): void {
+    this.byCircuit.clear();
+    for (const { entry } of Iterator.from(state.ended.newest()).take(REBUILT_MAX).toArray().reverse()) {
+      if (entry.status !== "failed" && this.byCircuit.size === 0) continue;
+      const task = state.task(entry.task_id);
+      if (task !== undefined) this.statusChanged(task, task.completed_at ?? entry.at);
+      // A deleted proof may have ended any circuit's run.
+      else if (entry.status === "completed") this.byCircuit.clear();
+    }
   }
 
   statusChanged(task: TaskRecord, now: Instant): void {
