@@ -74,6 +74,19 @@ test.each([1, 90])(
   },
 );
 
+test("the state forgets a circuit's failures once they no longer count", () => {
+  const machine = withCircuit();
+  machine.register("w");
+  rejectInputs(machine, 3);
+  const keptAfter = (hours: number) => {
+    machine.pass(hours * HOUR_MS);
+    machine.submit({ task_id: `other-${hours}`, circuit: "other" });
+    machine.apply({ type: "cancel-task", task_id: `other-${hours}` });
+    return storedRuns(machine)?.map(([circuit]) => circuit);
+  };
+  expect([keptAfter(23), keptAfter(1)]).toEqual([["merkle"], undefined]);
+});
+
 test("a retried task's mismatch is a finding at once", () => {
   const machine = withCircuit();
   machine.register("w");

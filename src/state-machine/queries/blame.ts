@@ -13,11 +13,8 @@ import {
   type WorkerRecord,
 } from "../records.ts";
 import { MISMATCH_DEFERRED } from "../rejections.ts";
-import { RUN_TASKS_MAX } from "../state/failed-runs.ts";
+import { RUN_TASKS_MAX, WINDOW_MS } from "../state/failed-runs.ts";
 import type { State } from "../state/state.ts";
-
-/** How long a circuit's failures count. */
-const WINDOW_MS = 24 * 3_600_000;
 
 /**
  * Whether one worker has failed all of these tasks, while another may still prove the circuit. A broken machine

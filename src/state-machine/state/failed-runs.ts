@@ -7,6 +7,8 @@ import type { State } from "./state.ts";
 
 /** How many failed tasks a run keeps, which is as many as it takes to blame any circuit. */
 export const RUN_TASKS_MAX = 20;
+/** How long a failure counts. */
+export const WINDOW_MS = 24 * 3_600_000;
 const CIRCUITS_MAX = 100;
 /** How many finished tasks `rebuild` reads. */
 const REBUILT_MAX = 200;
@@ -35,6 +37,10 @@ export class FailedRuns {
 
   statusChanged(task: TaskRecord, now: Instant): void {
     const { circuit, status, failed_parent, sequence, worker_id = "" } = task;
+    for (const [name, { tasks }] of this.byCircuit) {
+      if (tasks.some(({ at }) => now - at < WINDOW_MS)) break;
+      this.byCircuit.delete(name);
+    }
     if (status === "completed") this.byCircuit.delete(circuit);
     if (status !== "failed" || failed_parent !== undefined) return;
     const { was_proved, tasks } = this.byCircuit.get(circuit) ?? {
