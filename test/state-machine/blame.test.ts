@@ -98,6 +98,19 @@ test("a retried task's mismatch is a finding at once", () => {
   expect(machine.coordinator.failingCircuits(machine.time)).toEqual(["merkle"]);
 });
 
+test("a circuit is blamed if the one worker that receives its tasks proves other circuits", () => {
+  const machine = withCircuit();
+  machine.register("w", { circuits: ["merkle", "other"] });
+  machine.register("idle");
+  for (let nth = 0; nth < 10; nth++) {
+    rejectInputs(machine, 1, "exit-65");
+    machine.submit({ task_id: `good-${nth}`, circuit: "other" });
+    machine.complete(machine.grant("w", 1)[0] ?? "", "w");
+  }
+  expect(machine.coordinator.brokenWorkers(machine.time)).toEqual([]);
+  expect(failing(machine)).toEqual(["merkle"]);
+});
+
 test("a circuit whose only proof loaded a key days ago isn't blamed for bad inputs", () => {
   const machine = withCircuit();
   const worker = { worker_id: "w", boot_id: "boot-1", circuits: ["merkle"], labels: {} };

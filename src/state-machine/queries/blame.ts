@@ -18,17 +18,18 @@ import type { State } from "../state/state.ts";
 
 /**
  * Whether one worker has failed all of these tasks, while another may still prove the circuit. A broken machine
- * can fail any number of tasks during one long proof. If the errors blame the inputs, we believe them unless such
- * a proof is under way.
+ * can fail any number of tasks during one long proof. If the errors blame the inputs, or the worker proves other
+ * circuits, nobody would suspect the machine, so we make the exception only while such a proof is under way.
  */
 function isOneMachine(state: State, circuit: string, tasks: FailedRun["tasks"]): boolean {
-  const suspect = tasks[0]?.worker_id;
+  const suspect = tasks[0]?.worker_id ?? "";
   if (tasks.some(({ worker_id }) => worker_id !== suspect)) return false;
-  const blamesInputs = tasks.every(({ blames }) => blames === "input");
+  const worker = state.workers.get(suspect);
+  const looksSound = tasks.every(({ blames }) => blames === "input") || (worker && !isFailing(worker));
   return Array.from(state.capacity.serving(circuit, "")).some(
     ({ worker_id }) =>
       worker_id !== suspect &&
-      (!blamesInputs || state.leasesOf(worker_id).some(({ task }) => task.circuit === circuit)),
+      (!looksSound || state.leasesOf(worker_id).some(({ task }) => task.circuit === circuit)),
   );
 }
 
