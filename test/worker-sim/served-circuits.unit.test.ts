@@ -84,12 +84,6 @@ test.for([
   expect(served.retry_at < Date.now() + 30_000).toBe(isSoon);
 });
 
-test("a pool that can't see which circuits have tasks still suggests raising ARTIFACTS_GB", async () => {
-  const { served, problems } = await overbooked();
-  await served.reportDormant();
-  expect(problems.join()).toContain("Raise ARTIFACTS_GB");
-});
-
 test("when two busy circuits compete for the cache, each keeps its key for at least turn_ms_min", async () => {
   const TURN_MS = 1_500;
   vi.useFakeTimers({ toFake: ["Date"] });

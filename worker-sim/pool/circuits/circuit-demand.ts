@@ -23,20 +23,19 @@ const LOOKUPS_MAX = 10;
 
 /**
  * Creates a function that polls the cluster for waiting tasks. It takes the names of the circuits that the
- * pool isn't currently offering, and returns "hidden" if the cluster doesn't report per-circuit data to this
- * token.
+ * pool isn't currently offering.
  */
 export function demandReader(
   client: Client,
   signal: AbortSignal,
-): (unoffered: readonly string[]) => Promise<CircuitDemand | "hidden"> {
+): (unoffered: readonly string[]) => Promise<CircuitDemand> {
   const options = { signal, retry_for_ms: 0 };
   let cursor = 0;
   return async (unoffered) => {
-    const { source, now, circuits, circuits_omitted } = await client.overview(options);
+    const { now, circuits, circuits_omitted } = await client.overview(options);
     const waiting = new Map<string, Waiting>();
-    if (source === undefined) return { waiting, is_partial: false };
-    if (circuits === undefined) return "hidden";
+    // A pool's token always gets this list, unless no replica has responded.
+    if (circuits === undefined) return { waiting, is_partial: false };
     const since = (time: string) => Date.parse(now) - Date.parse(time);
     for (const [name, { waiting_since, paused, provers, unmatched, repair }] of Object.entries(circuits))
       if (waiting_since !== undefined && !paused)

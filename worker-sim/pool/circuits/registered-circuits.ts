@@ -69,8 +69,7 @@ async function followDemand(
     const { dormant } = served;
     if (dormant.length === 0) continue;
     try {
-      const demand = await read(dormant);
-      await (demand === "hidden" ? served.reportDormant() : served.meet(demand));
+      await served.meet(await read(dormant));
     } catch (error) {
       if (signal.aborted) return;
       // Don't log an outage here, because the pool's other requests already do.
