@@ -151,6 +151,11 @@ export class Workspaces {
     return running + next;
   }
 
+  /** Returns how many bytes must be free for an attempt to run beside the running proofs. */
+  #neededFor(own: Workspace): number {
+    return this.reserved([...this.#all].filter((one) => one === own || one.state === "proving"));
+  }
+
   /**
    * Waits until an attempt may write its witness without taking space from another.
    *
@@ -163,6 +168,7 @@ export class Workspaces {
     onWait: () => void,
   ): Promise<void> {
     for (;;) {
+      if (isNext()) await this.#ensureSpace(this.#neededFor(own), await this.#measureFree(), []);
       const free = await this.#measureFree();
       signal.throwIfAborted();
       if (isNext() ? this.#mayWriteNext(own, free) : this.#fitsAll(free)) break;
@@ -170,7 +176,6 @@ export class Workspaces {
       await sleep(WAIT_MS, undefined, { signal });
     }
     own.has_witness = true;
-    await this.#ensureSpace(this.#expected(own), this.#lastFree.bytes, []);
   }
 
   /**
@@ -220,13 +225,12 @@ export class Workspaces {
   async begin(own: Workspace, signal: AbortSignal, onWait: () => void): Promise<void> {
     const others = (state: Workspace["state"]) =>
       [...this.#all].filter((other) => other !== own && other.state === state);
-    const needed = () => this.reserved([own, ...others("proving")]);
     for (;;) {
-      const bytes = needed();
+      const bytes = this.#neededFor(own);
       const free = await this.#freeFor(bytes);
       const fits = await this.#ensureSpace(bytes, free, others("fetching"));
       signal.throwIfAborted();
-      if (needed() > bytes) continue;
+      if (this.#neededFor(own) > bytes) continue;
       // If another proof has just finished, wait for its outcome. If it ran out of disk space, our estimate
       // of the space needed may go up.
       if (others("ended").length === 0) {

@@ -43,7 +43,7 @@ export function reportPhases(options: PhasesOptions): () => Listing {
       if (state !== "fetching") return state;
       if (free <= 0 || stalled === "room") return "waiting";
       if (stalled === undefined) free--;
-      return "fetching";
+      return job.awaits_disk ? "waiting" : "fetching";
     }
     return jobs.all.map((job) => [job, phaseOf(job)]);
   }
