@@ -171,13 +171,16 @@ test("wrong multiples are dropped without a fallback to snarkjs", async () => {
   expect(await prove(failsWith("multiples"))).toEqual(["plain", "proved"]);
 });
 
-test("a thread's corrupted calculator isn't blamed on an accelerator", async () => {
-  const prove = await open(["derived", "ifma"]);
-  const events = await prove((_, { original_wasm }) =>
-    original_wasm ? PROVED : { ...UNPROVED, is_miscalculated: true },
-  );
-  expect(events).toEqual(["derived+ifma", "plain", "proved"]);
-});
+test.for([{ on: [] }, { on: ["derived", "ifma"] }] as const)(
+  "a thread's corrupted calculator is blamed on neither an accelerator nor the prover ($on)",
+  async ({ on }) => {
+    const prove = await open(on);
+    const events = await prove((_, { original_wasm }) =>
+      original_wasm ? PROVED : { ...UNPROVED, is_miscalculated: true },
+    );
+    expect(events).toEqual([on.join("+") || "plain", "plain", "proved"]);
+  },
+);
 
 test("the whole prover is blamed, and no accelerator, if only snarkjs succeeds", async () => {
   const prove = await open(ALL);
