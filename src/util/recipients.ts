@@ -8,7 +8,3 @@ export const RECIPIENT = /^age1(?:[02-9ac-hj-np-z]{58}|pq1[02-9ac-hj-np-z]{1952}
  * to its first 16 characters, a colon and its SHA-256. Because of the colon, age never accepts that as a key.
  */
 export const STORED_RECIPIENT = /^age1(?:[02-9ac-hj-np-z]{58}|pq1[02-9ac-hj-np-z]{9}:[0-9a-f]{64})$/;
-
-/** Works for a recipient and for its stored form. */
-export const isPostQuantum = (recipient: string | undefined): boolean =>
-  recipient?.startsWith("age1pq1") === true;

@@ -2,8 +2,15 @@
  * Remembers the tasks of each circuit that have failed since its last proof, even if they are deleted.
  * `queries/blame.ts` judges circuits by these runs, and no command depends on them.
  */
-import { blamedBy, type FailedRun, type Instant, type MetaRecord, type TaskRecord } from "../records.ts";
-import type { State } from "./state.ts";
+import {
+  blamedBy,
+  type EndedEntry,
+  type FailedRun,
+  type Instant,
+  type MetaRecord,
+  type TaskRecord,
+} from "../records.ts";
+import type { BucketQueue } from "./bucket-queue.ts";
 
 /** How many failed tasks a run keeps, which is as many as it takes to blame any circuit. */
 export const RUN_TASKS_MAX = 20;
@@ -12,6 +19,11 @@ export const WINDOW_MS = 24 * 3_600_000;
 const CIRCUITS_MAX = 100;
 /** How many finished tasks `rebuild` reads. */
 const REBUILT_MAX = 200;
+
+interface FinishedTasks {
+  readonly ended: BucketQueue<EndedEntry>;
+  task(taskId: string): TaskRecord | undefined;
+}
 
 export class FailedRuns {
   /** The circuit with the latest failure comes last. */
@@ -24,7 +36,7 @@ export class FailedRuns {
   }
 
   /** Replaces the runs with those that the latest finished tasks show, which are the same on every replica. */
-  rebuild(state: Pick<State, "ended" | "task">): void {
+  rebuild(state: FinishedTasks): void {
     this.byCircuit.clear();
     for (const { entry } of Iterator.from(state.ended.newest()).take(REBUILT_MAX).toArray().reverse()) {
       if (entry.status !== "failed" && this.byCircuit.size === 0) continue;

@@ -16,8 +16,7 @@ import { hasCode, isRefusal, requestedDelayMs } from "../../../src/client/errors
 import { type Client, ClientError } from "../../../src/client/index.ts";
 import { systemCapabilities } from "../../../src/proofs/systems/index.ts";
 import { mayUseCircuit } from "../../../src/state-machine/owners.ts";
-import { LEASE_PERIODS_UNTIL_DEAD } from "../../../src/state-machine/records.ts";
-import { isPostQuantum } from "../../../src/util/recipients.ts";
+import { isPostQuantum, LEASE_PERIODS_UNTIL_DEAD } from "../../../src/state-machine/records.ts";
 import type { PoolLog } from "../../log.ts";
 
 /**
