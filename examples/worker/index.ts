@@ -11,20 +11,16 @@ const INPUT_BYTES_MAX = 700_000;
 
 const problem = (status: number, error: string): Response => Response.json({ error }, { status });
 
-/** Returns the request's JSON, or undefined if it is invalid or too large. */
-async function readInput({ body }: Request): Promise<object | undefined> {
+async function readInput({ body }: Request): Promise<object> {
   const chunks: Uint8Array[] = [];
   let bytes = 0;
   for await (const chunk of body ?? []) {
     bytes += chunk.length;
-    if (bytes > INPUT_BYTES_MAX) return undefined;
+    if (bytes > INPUT_BYTES_MAX) throw new Error(`it is larger than ${INPUT_BYTES_MAX} bytes`);
     chunks.push(chunk);
   }
   // Unlike JSON.parse, this never rounds a number.
-  return new Blob(chunks)
-    .bytes()
-    .then(parseExactJson)
-    .catch(() => undefined);
+  return parseExactJson(await new Blob(chunks).bytes());
 }
 
 async function getOrder(env: Env, tag: string, id: string, hash?: string): Promise<Response> {
@@ -38,8 +34,8 @@ async function getOrder(env: Env, tag: string, id: string, hash?: string): Promi
 }
 
 async function putOrder(request: Request, env: Env, tag: string, id: string): Promise<Response> {
-  const input = await readInput(request);
-  if (!input) return problem(400, `the body must be a JSON object of at most ${INPUT_BYTES_MAX} bytes`);
+  const input = await readInput(request).catch((error: Error) => error);
+  if (input instanceof Error) return problem(400, `the body can't be read as JSON: ${input.message}`);
   const hash = await fingerprint({ tag, id, input }, env.ORDER_SECRET);
   const order = await readOrder(env, tag, id);
   if (!order || (order.status === "lost" && order.hash === hash)) await submit(env, tag, id, hash, input);
@@ -47,9 +43,10 @@ async function putOrder(request: Request, env: Env, tag: string, id: string): Pr
 }
 
 async function route(request: Request, env: Env): Promise<Response> {
-  const [matched, id] = ROUTE.exec(`${request.method} ${new URL(request.url).pathname}`) ?? [];
+  const { pathname } = new URL(request.url);
   // `wrangler dev` serves only this Worker, so in development we let pools, the CLI and the dashboard through.
-  if (!matched && env.TROIKA_LOCAL_URL) return env.TROIKA.fetch(request);
+  if (env.TROIKA_LOCAL_URL && !/^\/me\b/.test(pathname)) return env.TROIKA.fetch(request);
+  const [matched, id] = ROUTE.exec(`${request.method} ${pathname}`) ?? [];
   if (!matched)
     return problem(404, "use DELETE /me, or PUT or GET /me/orders/ID with 1 to 64 of A-Za-z0-9_-");
   const user = await authenticate(request, env);

@@ -66,9 +66,15 @@ async function stored(user: string, name: "status" | "task_id"): Promise<string>
   return (await column(env, `SELECT ${name} FROM orders JOIN users USING (tag) WHERE users.id = ?`, user))[0];
 }
 
+/** Runs a statement on each table, starting with the newest, because it may refer to older ones. */
+async function onAllTables(statement: string): Promise<D1Result[]> {
+  const own = "type = 'table' AND name NOT GLOB '_cf_*' AND name NOT IN ('d1_migrations', 'sqlite_sequence')";
+  const names = await column(env, `SELECT name FROM sqlite_master WHERE ${own} ORDER BY rowid DESC`);
+  return env.DB.batch(names.map((name) => sql(env, `${statement} ${name}`)));
+}
+
 async function database(): Promise<string> {
-  const tables = await env.DB.batch(["users", "orders"].map((name) => sql(env, `SELECT * FROM ${name}`)));
-  return JSON.stringify(tables.map(({ results }) => results));
+  return JSON.stringify((await onAllTables("SELECT * FROM")).map(({ results }) => results));
 }
 
 /** Waits for these users' tasks, and delivers their messages in one batch. */
@@ -95,7 +101,8 @@ async function deleteAllTasks(): Promise<void> {
 beforeAll(() => applyD1Migrations(env.DB, env.MIGRATIONS));
 beforeEach(async () => {
   await deleteAllTasks();
-  await env.DB.exec("DELETE FROM orders; DELETE FROM users; DROP TRIGGER IF EXISTS refusal");
+  await onAllTables("DELETE FROM");
+  await env.DB.exec("DROP TRIGGER IF EXISTS refusal");
   await circuits.resume(env.CIRCUIT);
 });
 
@@ -125,6 +132,7 @@ test("another input under the same ID gets a 409, and isn't proved", async () =>
 test("a user can't read another's order, and an unedited deployment refuses everyone", async () => {
   await put("ann");
   expect((await get("bob")).status).toBe(404);
+  // Once you have your own authentication, send these three requests without its credentials.
   const deployed = { ...outage, TROIKA_LOCAL_URL: undefined };
   const responses = [
     await put("ann", VALID, deployed),
@@ -134,13 +142,14 @@ test("a user can't read another's order, and an unedited deployment refuses ever
   expect(responses.map(({ status }) => status)).toEqual([401, 401, 401]);
   expect((await send("ann", "GET", "/api/v1/circuits", undefined, deployed)).status).toBe(404);
   expect((await send("ann", "GET", "/api/v1/circuits")).status).toBe(200);
+  expect(await (await send("ann", "GET", "/me/orders/a.b")).text()).toContain("1 to 64");
 });
 
 const [FIRST] = PUBLIC_INPUTS;
 
 test.for([
-  ["{", 400, "must be a JSON object"],
-  [`{}${" ".repeat(700_000)}`, 400, "at most 700000 bytes"],
+  ['{"a": 1,}', 400, "position 8"],
+  [`{}${" ".repeat(700_000)}`, 400, "larger than 700000 bytes"],
   ["[]", 422, "input must be an object"],
   ["{}", 422, "is missing"],
   [JSON.stringify({ ...VALID, [FIRST]: "9".repeat(80) }), 422, `input.${FIRST}`],
