@@ -1,5 +1,5 @@
 /** Tests what the state machine remembers in order to blame the right party for failed tasks. */
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import { isFlagged } from "../../src/api/failing-worker.ts";
 import { renderWorker } from "../../src/api/render.ts";
 import { WorkerLiveness } from "../../src/replica/leader/worker-liveness.ts";
@@ -221,20 +221,30 @@ describe("a circuit that has been proved", () => {
     expect(failing(restarted(machine))).toEqual([]);
   });
 
-  test("is still failing once an upgrade is finalized, and replicas that remember more store the same", () => {
+  test("starts afresh when an upgrade is finalized, so that replicas that remember more store the same", () => {
     const machine = proved(RULE.storesFailedRuns - 1);
-    const [deleted = ""] = rejectInputs(machine, 1, "wasm-mismatch");
-    machine.apply({ type: "delete-task", task_id: deleted });
     rejectInputs(machine, 1, "wasm-mismatch");
     const other = restarted(machine);
-    expect(storedRuns(machine)).toBeUndefined();
+    expect([failing(machine), storedRuns(machine)]).toEqual([["merkle"], undefined]);
     for (const replica of [machine, other]) {
       replica.v = RULE.storesFailedRuns;
       replica.register("w");
-      expect(failing(replica)).toEqual(["merkle"]);
+      expect([failing(replica), storedRuns(replica)]).toEqual([[], undefined]);
     }
-    expect(storedRuns(machine)).toMatchObject([["merkle", { tasks: [{ blames: "circuit" }] }]]);
-    expect(storedRuns(other)).toEqual(storedRuns(machine));
+  });
+
+  test("can't keep a replica from starting or finalizing if the record of a failed task is damaged", () => {
+    const machine = proved(RULE.storesFailedRuns - 1);
+    const [damaged] = rejectInputs(machine, 1);
+    const { records, log, time } = restarted(machine);
+    const get = records.get.bind(records);
+    vi.spyOn(records, "get").mockImplementation((table, key) => {
+      if (key === damaged) throw new Error("wrong checksum");
+      return get(table, key);
+    });
+    const replica = Object.assign(new Machine(records), { log, time, v: RULE.storesFailedRuns });
+    replica.register("w");
+    expect(failing(replica)).toEqual([]);
   });
 });
 

@@ -13,15 +13,21 @@ import {
   type WorkerRecord,
 } from "../records.ts";
 import { MISMATCH_DEFERRED } from "../rejections.ts";
+import { RULE } from "../rules.ts";
 import { RUN_TASKS_MAX, WINDOW_MS } from "../state/failed-runs.ts";
 import type { State } from "../state/state.ts";
+
+function runsOf(state: State): ReadonlyMap<string, FailedRun> {
+  if (state.rules < RULE.storesFailedRuns) state.failedRuns.rebuildOnce(state);
+  return state.failedRuns.byCircuit;
+}
 
 /**
  * Whether one worker has failed all of these tasks, while another may still prove the circuit. A broken machine
  * can fail any number of tasks during one long proof. If the errors blame the inputs, or the worker proves other
  * circuits, nobody would suspect the machine, so we make the exception only while such a proof is under way.
  */
-function isOneMachine(state: State, circuit: string, tasks: FailedRun["tasks"]): boolean {
+function isOneMachine(state: State, circuit: string, tasks: FailedRun): boolean {
   const suspect = tasks[0]?.worker_id ?? "";
   if (tasks.some(({ worker_id }) => worker_id !== suspect)) return false;
   const worker = state.workers.get(suspect);
@@ -35,17 +41,19 @@ function isOneMachine(state: State, circuit: string, tasks: FailedRun["tasks"]):
 
 /** Whether a registered circuit's files don't match, or too many of its tasks have failed since its last proof. */
 function isFailingCircuit(state: State, circuit: string, now: Instant): boolean {
-  const run = state.failedRuns.byCircuit.get(circuit);
+  const run = runsOf(state).get(circuit);
   const registered = run && state.circuits.get(circuit);
   if (run === undefined || registered === undefined || registered.retired) return false;
-  const tasks = run.tasks.filter(({ at }) => now - at < WINDOW_MS);
+  const tasks = run.filter(({ at }) => now - at < WINDOW_MS);
   if (tasks.some(({ blames }) => blames === "circuit")) return true;
-  const threshold = run.was_proved ? RUN_TASKS_MAX : FAILING_THRESHOLD;
-  return tasks.length >= threshold && !isOneMachine(state, circuit, tasks);
+  if (tasks.length < FAILING_THRESHOLD || isOneMachine(state, circuit, tasks)) return false;
+  // `runMs` ignores the proofs that loaded a key, which may be all the proofs of a rarely used circuit.
+  const wasProved = () => state.runMs(circuit) !== undefined || state.history.hasProof(circuit, now);
+  return tasks.length >= RUN_TASKS_MAX || !wasProved();
 }
 
 export function failingCircuits(state: State, now: Instant): readonly string[] {
-  return [...state.failedRuns.byCircuit.keys()].filter((name) => isFailingCircuit(state, name, now)).sort();
+  return [...runsOf(state).keys()].filter((name) => isFailingCircuit(state, name, now)).sort();
 }
 
 /**

@@ -17,7 +17,7 @@ export const RUN_TASKS_MAX = 20;
 /** How long a failure counts. */
 export const WINDOW_MS = 24 * 3_600_000;
 const CIRCUITS_MAX = 100;
-/** How many finished tasks `rebuild` reads. */
+/** How many finished tasks `rebuildOnce` reads. */
 const REBUILT_MAX = 200;
 
 interface FinishedTasks {
@@ -28,15 +28,19 @@ interface FinishedTasks {
 export class FailedRuns {
   /** The circuit with the latest failure comes last. */
   readonly byCircuit: Map<string, FailedRun>;
-  readonly #hasProof: (circuit: string) => boolean;
+  #isRebuilt = false;
 
-  constructor(stored: MetaRecord["failed_runs"], hasProof: (circuit: string) => boolean) {
+  constructor(stored: MetaRecord["failed_runs"]) {
     this.byCircuit = new Map(stored);
-    this.#hasProof = hasProof;
   }
 
-  /** Replaces the runs with those that the latest finished tasks show, which are the same on every replica. */
-  rebuild(state: FinishedTasks): void {
+  /**
+   * The first call replaces the runs with those that the latest finished tasks show. Call it only from a query,
+   * because a damaged record would otherwise stop the replica.
+   */
+  rebuildOnce(state: FinishedTasks): void {
+    if (this.#isRebuilt) return;
+    this.#isRebuilt = true;
     this.byCircuit.clear();
     for (const { entry } of Iterator.from(state.ended.newest()).take(REBUILT_MAX).toArray().reverse()) {
       if (entry.status !== "failed" && this.byCircuit.size === 0) continue;
@@ -49,22 +53,19 @@ export class FailedRuns {
 
   statusChanged(task: TaskRecord, now: Instant): void {
     const { circuit, status, failed_parent, sequence, worker_id = "" } = task;
-    for (const [name, { tasks }] of this.byCircuit) {
+    for (const [name, tasks] of this.byCircuit) {
       if (tasks.some(({ at }) => now - at < WINDOW_MS)) break;
       this.byCircuit.delete(name);
     }
     if (status === "completed") this.byCircuit.delete(circuit);
     if (status !== "failed" || failed_parent !== undefined) return;
-    const { was_proved, tasks } = this.byCircuit.get(circuit) ?? {
-      was_proved: this.#hasProof(circuit),
-      tasks: [],
-    };
+    const tasks = this.byCircuit.get(circuit) ?? [];
     const blames = blamedBy(task.error);
     // A task that fails again after a retry counts only once.
     const others = tasks.filter((one) => one.sequence !== sequence);
     const latest = [...others, { sequence, at: now, worker_id, ...(blames && { blames }) }];
     this.byCircuit.delete(circuit);
-    this.byCircuit.set(circuit, { was_proved, tasks: latest.slice(-RUN_TASKS_MAX) });
+    this.byCircuit.set(circuit, latest.slice(-RUN_TASKS_MAX));
     const [oldest = ""] = this.byCircuit.keys();
     if (this.byCircuit.size > CIRCUITS_MAX) this.byCircuit.delete(oldest);
   }
