@@ -195,13 +195,17 @@ export class Workspaces {
   /** Whether an attempt fits beside those that have started to write, or has nothing left to wait for. */
   #mayWriteNext(own: Workspace, free: number): boolean {
     const hasStarted = (one: Workspace) => one.state !== "fetching" || one.has_witness;
-    let bytes = this.#expected(own);
-    for (const one of this.#all) {
-      if (one.state === "proving") bytes += remaining(one, this.#expected(one));
-      // A circuit's first witness can have any size.
-      else if (one.state === "fetching" && one.has_witness)
-        bytes += remaining(one, this.#expected(one) || (one.bytes_max ?? 0));
-    }
+    const writing = [...this.#all].filter(
+      ({ state, has_witness }) => state === "proving" || (state === "fetching" && has_witness),
+    );
+    const bytes = writing.reduce(
+      (sum, one) => sum + remaining(one, this.#expected(one)),
+      this.#expected(own),
+    );
+    // A circuit's first witness can have any size, so wait for it if it might not fit, but evict nothing for that.
+    const unknown = writing.filter((one) => one.state === "fetching" && this.#expected(one) === 0);
+    if (unknown.length > 0)
+      return free >= unknown.reduce((sum, one) => sum + remaining(one, one.bytes_max ?? 0), bytes);
     return free >= bytes || !(this.ahead(own).some(hasStarted) || this.evict(own));
   }
 
