@@ -138,17 +138,23 @@ async function followList(
 
   let isConnected = false;
   async function refresh(): Promise<void> {
-    const { listed, limited_to, all_names } = await registeredCircuits(client, signal);
+    const pages = await Array.fromAsync(
+      pagesOf((from) => client.circuits.list({ signal, retry_for_ms: 0, inputs: true, ...from })),
+    );
+    // The items include the built-in circuits.
+    const items = pages.flatMap((page) => page.items);
+    const listed = items.flatMap((item) => registeredCircuit.safeParse(item).data ?? []);
+    const limitedTo = pages.at(-1)?.limited_to;
     if (!isConnected) log("connected", { listed: listed.length });
     isConnected = true;
     // The cluster lists only the circuits that the token allows.
     reportLimit(
-      limited_to,
+      limitedTo,
       () =>
         listed.some((circuit) => options.subpoolOf(circuit)) ||
-        [...all_names].some((name) => options.offers?.(name)),
+        items.some(({ name }) => options.offers?.(name)),
     );
-    reportUnknown(all_names, limited_to);
+    reportUnknown(new Set(items.map(({ name }) => name)), limitedTo);
     await served.follow(await withKeys(listed));
   }
 
@@ -190,29 +196,4 @@ async function followList(
     await sleep(readEveryMs, undefined, { signal }).catch(() => {});
     await changed(seen);
   }
-}
-
-async function registeredCircuits(
-  client: Client,
-  signal: AbortSignal,
-): Promise<{
-  readonly listed: readonly RegisteredCircuit[];
-  readonly limited_to: readonly string[] | undefined;
-  /** The names of all listed circuits, including built-in ones. */
-  readonly all_names: ReadonlySet<string>;
-}> {
-  const allNames = new Set<string>();
-  let limitedTo: readonly string[] | undefined;
-  const found: RegisteredCircuit[] = [];
-  for await (const page of pagesOf((from) =>
-    client.circuits.list({ signal, retry_for_ms: 0, inputs: true, ...from }),
-  )) {
-    for (const item of page.items) {
-      allNames.add(item.name);
-      const parsed = registeredCircuit.safeParse(item);
-      if (parsed.success) found.push(parsed.data);
-    }
-    limitedTo = page.limited_to;
-  }
-  return { listed: found, limited_to: limitedTo, all_names: allNames };
 }
