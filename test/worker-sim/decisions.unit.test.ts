@@ -74,9 +74,8 @@ test("the pool gives up an unknown or lost lease only if the report comes from t
 });
 
 test("a proof waits for confirmation before starting if the cluster may have revoked its lease", () => {
-  const fresh = { held_ms: 10, reported_unstarted: false };
-  const changes = [{}, { held_ms: 1_000 }, { reported_unstarted: true }];
-  expect(changes.map((change) => canStartUnconfirmed({ ...fresh, ...change }))).toEqual([true, false, false]);
+  const jobs = [{ received_at: 990 }, { received_at: 0 }, { received_at: 990, reported_unstarted: true }];
+  expect(jobs.map((job) => canStartUnconfirmed(job, 1_000))).toEqual([true, false, false]);
 });
 
 test("a pull is limited by lease capacity, machine capacity and the maximum heartbeat size", () => {

@@ -102,9 +102,10 @@ export class EarlyConfirmation {
   }
 
   /** Whether the job will need permission at `startsAt`, and its time limit leaves room for an early start. */
-  #gainsTime({ lease, received_at, reported_unstarted = false }: Job, startsAt: number): boolean {
+  #gainsTime(job: Job, startsAt: number): boolean {
+    const { lease } = job;
     const typicalMs = this.#options.progress.typicalMs(lease.circuit) ?? Infinity;
     if ((lease.max_runtime_ms ?? Infinity) < 2 * (typicalMs + FRESH_MS)) return false;
-    return !canStartUnconfirmed({ held_ms: startsAt - received_at, reported_unstarted });
+    return !canStartUnconfirmed(job, startsAt);
   }
 }

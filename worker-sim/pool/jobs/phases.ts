@@ -98,11 +98,7 @@ export function reportPhases(options: PhasesOptions): () => Listing {
    * which would list the next jobs in turn, so that every proof would cost a round trip.
    */
   function isOmitted(job: Job): boolean {
-    const lease = {
-      held_ms: performance.now() - job.received_at,
-      reported_unstarted: job.reported_unstarted === true,
-    };
-    return isUnstarted(job) && !startsNext(job) && isBrief(job) && canStartUnconfirmed(lease);
+    return isUnstarted(job) && !startsNext(job) && isBrief(job) && canStartUnconfirmed(job);
   }
 
   return () =>
