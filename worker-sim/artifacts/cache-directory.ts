@@ -14,7 +14,7 @@ import { join } from "node:path";
 import { ignoreInGit } from "../../process/files/git-ignore.ts";
 import { THIS_PROCESS } from "../../process/proc.ts";
 import { removeAfterExit } from "../../process/remove-after-exit.ts";
-import { isDiskFull } from "../../process/system-error.ts";
+import { ignoreMissing, isDiskFull } from "../../process/system-error.ts";
 import { evictToFit, removeStale, TOUCH_MS } from "./eviction.ts";
 import { privateDirectory } from "./file-system.ts";
 
@@ -122,12 +122,7 @@ export class CacheDirectory {
 }
 
 /** Updates a file's timestamps, and returns false if it doesn't exist. */
-export function touch(path: string): Promise<boolean> {
+export async function touch(path: string): Promise<boolean> {
   const now = new Date();
-  return utimes(path, now, now).then(() => true, falseIfMissing);
-}
-
-export function falseIfMissing(error: NodeJS.ErrnoException): false {
-  if (error.code === "ENOENT") return false;
-  throw error;
+  return (await utimes(path, now, now).then(() => true, ignoreMissing)) ?? false;
 }

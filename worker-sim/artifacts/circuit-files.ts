@@ -9,8 +9,9 @@ import { chmod, rename, rm, utimes, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { hasExited } from "../../process/proc.ts";
+import { ignoreMissing } from "../../process/system-error.ts";
 import { type CacheContext, POLL_MS } from "./cache-context.ts";
-import { type CacheDirectory, falseIfMissing, touch } from "./cache-directory.ts";
+import { type CacheDirectory, touch } from "./cache-directory.ts";
 import { isStale } from "./eviction.ts";
 import { type Artifact, fetchFile, hashOf } from "./fetch-file.ts";
 import { type Entry, entries, statOf } from "./file-system.ts";
@@ -63,7 +64,7 @@ export class CircuitFileCache {
       signal.throwIfAborted();
       if (await this.#isIntact(artifact)) return path;
       await rm(path, { force: true });
-      if (await hardLink(file, path).then(() => true, falseIfMissing)) {
+      if (await hardLink(file, path).then(() => true, ignoreMissing)) {
         if (await this.#isIntact(artifact)) return path;
         for (const changed of [path, file]) await rm(changed, { force: true });
       }
@@ -137,7 +138,7 @@ async function claimPart(directory: CacheDirectory, sha256: string): Promise<str
   if (longest === undefined) await writeFile(own, "", { flag: "a", mode: 0o600 });
   else if (
     !(await touch(longest.path)) ||
-    !(await rename(longest.path, own).then(() => true, falseIfMissing))
+    !(await rename(longest.path, own).then(() => true, ignoreMissing))
   ) {
     return undefined;
   }
@@ -154,5 +155,5 @@ async function claimPart(directory: CacheDirectory, sha256: string): Promise<str
 /** Marks a partial download as abandoned, so that any pool can resume it immediately. */
 async function abandonPart(directory: CacheDirectory, part: string): Promise<void> {
   directory.activeParts.delete(part);
-  await utimes(part, EPOCH, EPOCH).catch(falseIfMissing);
+  await utimes(part, EPOCH, EPOCH).catch(ignoreMissing);
 }
