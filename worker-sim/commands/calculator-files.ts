@@ -1,10 +1,9 @@
 /** Inspects the files of a `witness` command to find its calculator's fingerprint and witness size. */
 import { createHash } from "node:crypto";
-import { createReadStream } from "node:fs";
 import { type FileHandle, open, stat } from "node:fs/promises";
 import { isAbsolute } from "node:path";
-import { pipeline } from "node:stream/promises";
 import { CALCULATOR_DIGITS } from "../../src/api/constants.ts";
+import { hashOf } from "../artifacts/fetch-file.ts";
 
 /** Caches file hashes by path. It needs no size limit, because all paths come from the provers file. */
 const hashes = new Map<string, { readonly version: string; readonly hash: Promise<string> }>();
@@ -13,16 +12,15 @@ const hashes = new Map<string, { readonly version: string; readonly hash: Promis
  * Returns a file's SHA-256, or an empty string if `path` isn't a file. The hash is cached until the file
  * changes.
  */
-async function hashOf(path: string): Promise<string> {
+async function cachedHashOf(path: string): Promise<string> {
   const file = await stat(path, { bigint: true }).catch(() => undefined);
   if (!file?.isFile()) return "";
   const version = [file.ino, file.size, file.mtimeNs, file.ctimeNs].join();
   const known = hashes.get(path);
   if (known?.version === version) return known.hash;
-  const sha256 = createHash("sha256");
   // A program can be executable but not readable, so fall back to its metadata if we can't hash it.
-  const hash = pipeline(createReadStream(path), sha256).then(
-    () => sha256.digest("hex"),
+  const hash = hashOf(path).then(
+    (sha256) => sha256.digest("hex"),
     () => version,
   );
   hashes.set(path, { version, hash });
@@ -37,7 +35,7 @@ async function hashOf(path: string): Promise<string> {
  */
 export async function fingerprintOf(command: readonly string[]): Promise<string> {
   const parts = await Promise.all(
-    command.map((word) => (isAbsolute(word) ? Promise.all([word, `${word}.dat`].map(hashOf)) : word)),
+    command.map((word) => (isAbsolute(word) ? Promise.all([word, `${word}.dat`].map(cachedHashOf)) : word)),
   );
   return createHash("sha256").update(JSON.stringify(parts)).digest("hex").slice(0, CALCULATOR_DIGITS);
 }
