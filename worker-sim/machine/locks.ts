@@ -29,22 +29,19 @@ export async function lockGpu(
   signal: AbortSignal,
   { share = 0, ...events }: LockEvents & { readonly share?: number } = {},
 ): Promise<() => void> {
-  const releases: (() => void)[] = [];
-  function release(): void {
-    for (const one of releases) one();
-  }
+  const held = new DisposableStack();
   try {
     // Every pool acquires the locks in sorted order, which prevents deadlocks.
     for (const gpu of [...new Set(gpusIn(device))].sort())
-      releases.push(await lockOneOf([share === 0 ? `gpu-${gpu}` : `gpu-${gpu}+${share}`], signal, events));
+      held.defer(await lockOneOf([share === 0 ? `gpu-${gpu}` : `gpu-${gpu}+${share}`], signal, events));
   } catch (error) {
-    release();
+    held.dispose();
     throw error;
   }
   // If the previous lock holder was killed, its command may still be using the GPU for another second. Make
   // sure that it is gone.
   await killOrphansOfDeadPools();
-  return release;
+  return () => held.dispose();
 }
 
 /** Parses a `CUDA_VISIBLE_DEVICES` value. */
