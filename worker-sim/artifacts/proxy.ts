@@ -4,6 +4,7 @@ import * as https from "node:https";
 import { BlockList, isIP, type LookupFunction, type Socket } from "node:net";
 import { unescape as decoded } from "node:querystring";
 import { connect } from "node:tls";
+import { promisify } from "node:util";
 import { bareHost } from "../../process/addresses.ts";
 import { UsageProblem } from "../../process/problem.ts";
 import { isTransientStatus } from "../../src/client/backoff.ts";
@@ -69,7 +70,8 @@ export interface TunnelOptions {
 /** Opens a TLS connection to the host of `url` through the proxy, using CONNECT. */
 export async function tunnelTo(url: URL, { proxy, lookup, signal, timeout }: TunnelOptions): Promise<Socket> {
   const host = bareHost(url);
-  const address = lookup === undefined ? host : await addressOf(host, lookup);
+  // Prefer IPv4, because many proxies don't support IPv6.
+  const address = lookup === undefined ? host : String(await promisify(lookup)(host, { verbatim: false }));
   const path = `${isIP(address) === 6 ? `[${address}]` : address}:${url.port || 443}`;
   const login = Buffer.from(decoded(`${proxy.username}:${proxy.password}`)).toString("base64");
   const headers = { host: path, ...(proxy.username && { "proxy-authorization": `Basic ${login}` }) };
@@ -104,11 +106,4 @@ export async function tunnelTo(url: URL, { proxy, lookup, signal, timeout }: Tun
 
 function serverName(url: URL): string {
   return isIP(bareHost(url)) === 0 ? url.hostname : "";
-}
-
-function addressOf(host: string, lookup: LookupFunction): Promise<string> {
-  return new Promise((resolve, reject) => {
-    // Prefer IPv4, because many proxies don't support IPv6.
-    lookup(host, { verbatim: false }, (error, address) => (error ? reject(error) : resolve(String(address))));
-  });
 }

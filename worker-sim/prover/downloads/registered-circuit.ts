@@ -155,14 +155,10 @@ export async function filesOf(
   { artifacts }: RegisteredCircuit,
   cache: ArtifactCache,
 ): Promise<Readonly<Record<string, string>>> {
-  try {
-    const files = Object.entries(artifacts).map(([name, file]) => ({ name, file, bytes: file.bytes }));
-    const paths = Object.fromEntries(files.map(({ name }) => [name, ""]));
-    await downloadEach(cache, files, async ({ name, file }) => {
-      paths[name] = await withExtension(await cache.take(file), file.extension);
-    });
-    return paths;
-  } catch (cause) {
-    return asMissingFiles(cause);
-  }
+  const files = Object.entries(artifacts).map(([name, file]) => ({ name, file, bytes: file.bytes }));
+  const paths = Object.fromEntries(files.map(({ name }) => [name, ""]));
+  await downloadEach(cache, files, async ({ name, file }) => {
+    paths[name] = await withExtension(await cache.take(file), file.extension);
+  }).catch(asMissingFiles);
+  return paths;
 }
