@@ -182,9 +182,7 @@ export class Field {
 
   /** Returns the address of a constant vector whose four field elements all have this value. */
   constant(value: bigint): number {
-    const address = this.#constants.get(value) ?? this.reserve();
-    this.#constants.set(value, address);
-    return address;
+    return this.#constants.getOrInsertComputed(value, () => this.reserve());
   }
 
   /** Compiles the module. Call this after the last function is defined. */
@@ -341,8 +339,7 @@ export class Field {
    * instructions at each use.
    */
   #double(value: number, { index }: Pick<Half, "index">): Code {
-    const address = this.#doubles.get(value) ?? this.reserve();
-    this.#doubles.set(value, address);
+    const address = this.#doubles.getOrInsertComputed(value, () => this.reserve());
     return limbAt(this.#origin, address / (2 * PAIR_BYTES), index);
   }
 

@@ -39,11 +39,9 @@ export class CircuitFileCache {
   }
 
   take(artifact: Artifact): Promise<string> {
-    const pending = this.#inFlight.get(artifact.sha256);
-    if (pending !== undefined) return pending;
-    const taken = this.#obtain(artifact).finally(() => this.#inFlight.delete(artifact.sha256));
-    this.#inFlight.set(artifact.sha256, taken);
-    return taken;
+    return this.#inFlight.getOrInsertComputed(artifact.sha256, (sha256) =>
+      this.#obtain(artifact).finally(() => this.#inFlight.delete(sha256)),
+    );
   }
 
   async release(sha256: string): Promise<void> {

@@ -151,10 +151,9 @@ export function createWitnessProver(options: WitnessProverOptions): WitnessProve
     async findProblems() {
       const full = served.size === 0 ? undefined : await cache.diskProblem();
       const problems: WorkerProblem[] = [];
-      const byEntry = new Map<WitnessEntry, string | undefined>();
+      const byEntry = new Map<WitnessEntry, Promise<string | undefined>>();
       for (const [circuit, [, entry]] of [...served]) {
-        if (!byEntry.has(entry)) byEntry.set(entry, full ?? (await startProblem(entry)));
-        const reason = byEntry.get(entry);
+        const reason = full ?? (await byEntry.getOrInsertComputed(entry, startProblem));
         if (reason !== undefined) problems.push({ circuit, reason });
       }
       return problems;

@@ -39,9 +39,7 @@ export class PoolMetrics {
   }
 
   proved(circuit: string, durationMs: number): void {
-    const histogram = this.#proving.get(circuit) ?? new Histogram(PROVING_BOUNDS_MS);
-    this.#proving.set(circuit, histogram);
-    histogram.observe(durationMs);
+    this.#proving.getOrInsertComputed(circuit, () => new Histogram(PROVING_BOUNDS_MS)).observe(durationMs);
   }
 
   async render(pool: { readonly held: number; readonly slots: number }): Promise<string> {
