@@ -313,7 +313,7 @@ describe("proving with rapidsnark", () => {
       };
       const coresOf = () =>
         proveNatively(telling, threads.assist, job, signal).catch(({ message }) => message);
-      const lists = await coreSets?.within(async ([, , taken]) => [taken, await coresOf()]);
+      const lists = await coreSets?.(async ([, , taken]) => [taken, await coresOf()]);
       expect(lists?.[1]).toMatch(/list:\s+\d+$/);
       expect(lists?.[1].split(/\s/).at(-1)).not.toBe(lists?.[0]);
     },

@@ -39,7 +39,7 @@ export function provesFromWitness({ system, artifacts }: RegisteredCircuit): boo
 }
 
 export function createWitnessProver(options: WitnessProverOptions): WitnessProver {
-  const { entries, threads, cache, env, log, failed_outputs, spectator, trust = FULL_TRUST } = options;
+  const { entries, threads, cache, env, log, failed_outputs, spectator, calculate = FULL_TRUST } = options;
   const served = new Map<string, readonly [RegisteredCircuit, WitnessEntry]>();
   const attempts = new RunningWork();
   for (const [circuit, { witness, folder }] of entries)
@@ -86,7 +86,7 @@ export function createWitnessProver(options: WitnessProverOptions): WitnessProve
         onAccepted,
       } = taskFiles.witness !== undefined
         ? { path: taskFiles.witness }
-        : await trust.calculate({
+        : await calculate({
             command,
             job: { ...threadJobOf(circuit, job, { zkey: "", ...files }), task_files: taskFiles, offTheClock },
             attempt: job.attempt,

@@ -20,7 +20,7 @@ export interface CommandContext {
   readonly crashes: CrashHistory;
   readonly cache: ArtifactCache;
   readonly threads: Pick<ThreadProver, "size" | "assist">;
-  readonly trust: CalculatorTrust;
+  readonly calculate: CalculatorTrust;
   readonly env: NodeJS.ProcessEnv;
   readonly failedOutputs: FailedOutputs | undefined;
   readonly spectator: CommandObserver | undefined;
