@@ -255,7 +255,7 @@ export class Scenario {
     const pool = createPoolWorker({ ...identity, client: this.#connected, prover, threads: 2, log: ignore });
     pool.run().catch((error) => this.#ended.signal.aborted || this.broken.push(`pool: ${error}`));
     this.#ended.signal.addEventListener("abort", () => pool.stop());
-    await this.#until(() => pool.pulled);
+    await this.#until(() => pool.cluster.hasPulled);
   }
 
   async #startLongProof(setUp: Client): Promise<string> {
