@@ -55,8 +55,7 @@ async function proveWith(prove: Prover["prove"], given = job, abi?: Abi) {
     {
       identities: new Map([[recipient, identity]]),
       logs_errors: false,
-      isExternal: () => abi === undefined,
-      abiOf: () => abi,
+      circuits: new Map([[given.circuit, { isExternal: abi === undefined, abi }]]),
     },
   );
   return { ...(await prover.prove(given, { turn, onProgress: (share) => void told.push(share) })), told };
