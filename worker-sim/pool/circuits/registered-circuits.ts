@@ -12,7 +12,7 @@ import { noop } from "../../../src/proofs/built-in/noop/circuit.ts";
 import { mayUseCircuit } from "../../../src/state-machine/owners.ts";
 import { type RegisteredCircuit, registeredCircuit } from "../../prover/downloads/registered-circuit.ts";
 import { demandReader } from "./circuit-demand.ts";
-import { ServedCircuits, type ServedOptions } from "./served-circuits.ts";
+import { ServedCircuits, type ServedOptions, within } from "./served-circuits.ts";
 
 const READ_EVERY_MS = 10_000;
 
@@ -167,11 +167,7 @@ async function followList(
       const next = nextMessage();
       if (next === undefined) return;
       // Cap the wait, because a download that fails in the meantime may schedule an earlier retry.
-      const waitMs = Math.min(served.retry_at - Date.now(), 3 * readEveryMs);
-      const over = new AbortController();
-      const timer = sleep(waitMs, undefined, { signal: AbortSignal.any([signal, over.signal]) });
-      await Promise.race([next, timer.catch(() => {})]);
-      over.abort();
+      await within(Math.min(served.retry_at - Date.now(), 3 * readEveryMs), next, signal);
     }
   }
 
