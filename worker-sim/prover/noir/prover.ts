@@ -12,7 +12,7 @@ import {
   type Target,
 } from "../../../src/proofs/systems/noir/format.ts";
 import type { ProofJob } from "../../contract/proof-job.ts";
-import { ProverError } from "../../failures/prover-error.ts";
+import { invalidInput, ProverError } from "../../failures/prover-error.ts";
 import type { Threads } from "../dispatch/threads.ts";
 import { type RegisteredCircuit, threadJobOf } from "../downloads/registered-circuit.ts";
 import type { TaskFiles, ThreadJob } from "../thread-job.ts";
@@ -124,19 +124,13 @@ export function createNoirProver(assist: Threads["assist"], cores: number = usab
     keys.set(identity, key);
     const wrong = expected.find(({ value }, i) => value !== null && value !== public_inputs[i]);
     if (wrong !== undefined)
-      throw new ProverError(
-        "invalid-input",
-        `the public input ${wrong.name} differs from the value that the task expects`,
-      );
+      throw invalidInput(`the public input ${wrong.name} differs from the value that the task expects`);
     // bb generates a proof even for a wrong witness, and noir_js doesn't check inner proofs, so verify the
     // result here. The cluster pauses a pool that delivers invalid proofs.
     const { verify = task_files?.witness !== undefined || isRecursive(proof) } = job;
     const rejection = verify ? await bb.rejection() : undefined;
     if (rejection !== undefined)
-      throw new ProverError(
-        "invalid-input",
-        `the witness does not satisfy the circuit ${circuit}: ${rejection}`,
-      );
+      throw invalidInput(`the witness does not satisfy the circuit ${circuit}: ${rejection}`);
     return {
       proof: { proof: hexOf(proof) },
       public_inputs,

@@ -1,6 +1,6 @@
 /** Recognizes the errors with which bb rejects a witness file. */
 
-import { ProverError } from "../../failures/prover-error.ts";
+import { invalidInput, ProverError } from "../../failures/prover-error.ts";
 
 /** Patterns in bb's output, and what each says about the file. The first match wins. */
 const FAULTS: readonly (readonly [RegExp, string])[] = [
@@ -20,8 +20,7 @@ export function witnessError(circuit: string, error: unknown): ProverError | und
   if (!(error instanceof ProverError) || error.code !== "exit-1" || error.fault !== "task") return undefined;
   const [, fault] = FAULTS.find(([pattern]) => pattern.test(error.message)) ?? [];
   if (fault === undefined) return undefined;
-  return new ProverError(
-    "invalid-input",
+  return invalidInput(
     `bb cannot use the witness file for ${circuit}: ${fault}. Run \`nargo execute\` with the registered program, and send its .gz file unchanged`,
   );
 }
