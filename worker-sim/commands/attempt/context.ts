@@ -11,19 +11,25 @@ import type { FailedOutputs } from "../failed-outputs.ts";
 import type { LongRunningJobs } from "../long-running-jobs.ts";
 import type { Slots } from "../slots.ts";
 
+/** What the pool provides to a command prover. */
+export interface CommandServices {
+  readonly cache: ArtifactCache;
+  /** Computes witnesses for commands that use `{witness}`. */
+  readonly threads: Pick<ThreadProver, "size" | "assist">;
+  /** The pool's own environment, without its token. */
+  readonly env: NodeJS.ProcessEnv;
+  readonly failed_outputs?: FailedOutputs | undefined;
+  readonly spectator?: CommandObserver;
+}
+
 /** The parts of a command prover that all of its attempts share. */
-export interface CommandContext {
+export interface CommandContext extends CommandServices {
   readonly circuits: CommandCircuits;
   readonly slots: Slots;
   readonly problems: CommandProblems;
   readonly longRunning: LongRunningJobs;
   readonly crashes: CrashHistory;
-  readonly cache: ArtifactCache;
-  readonly threads: Pick<ThreadProver, "size" | "assist">;
   readonly calculate: CalculatorTrust;
-  readonly env: NodeJS.ProcessEnv;
-  readonly failedOutputs: FailedOutputs | undefined;
-  readonly spectator: CommandObserver | undefined;
 }
 
 /** One attempt to prove a task. */
