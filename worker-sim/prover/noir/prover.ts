@@ -12,6 +12,7 @@ import {
   type Target,
 } from "../../../src/proofs/systems/noir/format.ts";
 import type { ProofJob } from "../../contract/proof-job.ts";
+import type { Proved } from "../../contract/prover.ts";
 import { invalidInput, ProverError } from "../../failures/prover-error.ts";
 import type { Threads } from "../dispatch/threads.ts";
 import { type RegisteredCircuit, threadJobOf } from "../downloads/registered-circuit.ts";
@@ -37,17 +38,11 @@ export interface NoirJob
   readonly verify?: boolean;
 }
 
-export interface NoirProved {
-  readonly proof: { readonly proof: string };
-  readonly public_inputs: readonly string[];
-  readonly duration_ms: number;
-}
-
 /**
  * Proves a Noir job. The witness remains in `directory`, which the caller must remove. Rejects with a
  * `ProverError` or an `AbortError`.
  */
-export type ProveNoir = (job: NoirJob, directory: string, signal: AbortSignal) => Promise<NoirProved>;
+export type ProveNoir = (job: NoirJob, directory: string, signal: AbortSignal) => Promise<Proved>;
 
 /**
  * Checks that this pool can prove a Noir circuit, and returns its verifier target. Throws `ProverError`
