@@ -5,10 +5,12 @@ import { cpSync, mkdtempSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
+import { numberToBytesLE } from "@noble/curves/utils.js";
 import type { Browser } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 import { checkStatement } from "../../examples/browser/statement.ts";
 import { type Client, createClient } from "../../src/client/index.ts";
+import { FIELD_ORDER } from "../../src/proofs/encoding/field.ts";
 import { eventually } from "../cluster/harness.ts";
 import { examplesOf } from "../docs/examples.ts";
 import { killOnExit, removeOnExit } from "../support/children.ts";
@@ -158,7 +160,8 @@ test.for([
   const build = removeOnExit(mkdtempSync(join(tmpdir(), "troika-stale-")));
   cpSync("examples/browser/circuit", build, { recursive: true });
   // A build without public signals: a section that we skip, and then the header of an .r1cs file.
-  const words = [1, 2, 2, 4, 0, 0, 1, 64, 0, 32, ...Array(8).fill(1), 4, 0, 0, 3, 4, 0, 1];
+  const prime = new Uint32Array(numberToBytesLE(FIELD_ORDER, 32).buffer);
+  const words = [1, 2, 2, 4, 0, 0, 1, 64, 0, 32, ...prime, 4, 0, 0, 3, 4, 0, 1];
   const r1cs = Buffer.concat([Buffer.from("r1cs"), Buffer.from(Uint32Array.from(words).buffer)]);
   if (isStale) writeFileSync(join(build, "factors.r1cs"), r1cs);
   const files = ["wasm", "zkey", "sym"].map((kind) => `--${kind}=${join(build, `factors.${kind}`)}`);
