@@ -1,4 +1,4 @@
-# The full image, for hosts and backups. Put the output of `npm pack` next to this file, then run: docker build -t troika:0.18.0 .
+# The full image, for hosts and backups. Put the output of `npm pack` next to this file, then run: docker build -t troika:0.19.0 .
 # workerd needs glibc, so Alpine does not work.
 FROM node:26-bookworm-slim
 
@@ -8,10 +8,10 @@ RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates
 
 WORKDIR /opt/troika
 # With a lock file next to this file, every build installs the same transitive dependencies. See docs/containers.md.
-COPY troika-0.18.0.tgz package*.json ./
+COPY troika-0.19.0.tgz package*.json ./
 # Additional packages, such as those for Noir (see docs/noir.md).
 ARG PACKAGES=""
-RUN npm install --no-audit --no-fund --save-exact ./troika-0.18.0.tgz $PACKAGES && npm cache clean --force
+RUN npm install --no-audit --no-fund --save-exact ./troika-0.19.0.tgz $PACKAGES && npm cache clean --force
 ENV PATH=/opt/troika/node_modules/.bin:$PATH
 
 # The user `node`, as a number so that Kubernetes can see that it is not root.

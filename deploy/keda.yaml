@@ -54,7 +54,7 @@ spec:
         containers:
           - name: pool
             # From gpu/Dockerfile.
-            image: troika-gpu:0.18.0
+            image: troika-gpu:0.19.0
             env:
               - { name: TROIKA_URL, valueFrom: { secretKeyRef: { name: troika, key: url } } }
               - { name: TROIKA_TOKEN, valueFrom: { secretKeyRef: { name: troika, key: token } } }

@@ -27,7 +27,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: pool
-          image: troika-pool:0.18.0
+          image: troika-pool:0.19.0
           env:
             - { name: TROIKA_URL, valueFrom: { secretKeyRef: { name: troika, key: url } } }
             - { name: TROIKA_TOKEN, valueFrom: { secretKeyRef: { name: troika, key: token } } }

@@ -24,7 +24,7 @@ spec:
             seccompProfile: { type: RuntimeDefault }
           containers:
             - name: backup
-              image: troika:0.18.0
+              image: troika:0.19.0
               args: [backup, /backup, --files-from, $(FILES_FROM)]
               envFrom: [{ secretRef: { name: troika-backup } }]
               resources:

@@ -1,8 +1,8 @@
-# An example image with a GPU prover. Build troika-pool:0.18.0 first, put your program next to this file as `prover`, then run:
-#   docker build -t troika-gpu:0.18.0 .
+# An example image with a GPU prover. Build troika-pool:0.19.0 first, put your program next to this file as `prover`, then run:
+#   docker build -t troika-gpu:0.19.0 .
 # Build a Rust prover, such as troika-sp1, with RUSTFLAGS="-C target-cpu=native" on the same type of machine as your nodes.
 # If their CPUs differ, target the oldest, as in target-cpu=x86-64-v3. Otherwise the prover crashes there with SIGILL.
-FROM troika-pool:0.18.0 AS troika
+FROM troika-pool:0.19.0 AS troika
 
 # Choose the version of CUDA that your prover needs. The driver comes from the node.
 FROM nvidia/cuda:12.8.1-runtime-ubuntu24.04

@@ -6,7 +6,7 @@ spec:
       tolerations: [{ key: nvidia.com/gpu, operator: Exists, effect: NoSchedule }]
       containers:
         - name: pool
-          image: troika-gpu:0.18.0
+          image: troika-gpu:0.19.0
           resources:
             requests: { cpu: "4", memory: 32Gi }
             limits: { memory: 32Gi, nvidia.com/gpu: 1 }
