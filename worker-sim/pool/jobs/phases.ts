@@ -16,6 +16,14 @@ const CHECK_DELAY_MS = FRESH_MS / 4;
 
 export type Listing = HeartbeatRequest["leases"];
 
+interface Change {
+  readonly phase: LeasePhase;
+  readonly since: number;
+  readonly due: number;
+  /** Whether the phase has lasted long enough to be reported. */
+  readonly hasLasted?: boolean;
+}
+
 export interface PhasesOptions {
   readonly jobs: Jobs;
   readonly progress: Progress;
@@ -52,10 +60,7 @@ export function reportPhases(options: PhasesOptions): () => Listing {
    * The jobs whose phase or note has changed since the last successful heartbeat, and when each change is due
    * to be reported.
    */
-  let unreported = new Map<
-    Job,
-    { readonly phase: LeasePhase; readonly since: number; readonly due: number }
-  >();
+  let unreported = new Map<Job, Change>();
   let next: { readonly at: number; readonly timer: NodeJS.Timeout } | undefined;
 
   function scheduleCheck(at: number): void {
@@ -73,11 +78,12 @@ export function reportPhases(options: PhasesOptions): () => Listing {
     for (const [job, phase] of phases()) {
       if (job.reported?.phase === phase && job.reported.note === job.note) continue;
       const seen = before.get(job);
-      const { since, due } =
-        seen?.phase === phase ? seen : { since: now, due: now + FRESH_MS - CHECK_DELAY_MS };
-      isDue ||= due <= now;
+      const change =
+        seen?.phase === phase ? seen : { phase, since: now, due: now + FRESH_MS - CHECK_DELAY_MS };
+      isDue ||= change.due <= now;
       // Back off exponentially while the cluster isn't responding.
-      const entry = { phase, since, due: due <= now ? now + (now - since) : due };
+      const entry =
+        change.due <= now ? { ...change, due: now + (now - change.since), hasLasted: true } : change;
       unreported.set(job, entry);
       scheduleCheck(entry.due);
     }
@@ -101,10 +107,21 @@ export function reportPhases(options: PhasesOptions): () => Listing {
     return isUnstarted(job) && !startsNext(job) && isBrief(job) && canStartUnconfirmed(job);
   }
 
+  /**
+   * Whether a job has only just begun to wait. Every job does so briefly on its way into a free slot, and if a
+   * regular heartbeat listed that, an idle worker would take the task and repeat its downloads and its witness.
+   */
+  function isPassing(job: Job, phase: LeasePhase): boolean {
+    const change = unreported.get(job);
+    const hasLasted = change?.phase === phase && change.hasLasted;
+    return phase === "waiting" && job.state === "waiting" && job.reported?.phase === "fetching" && !hasLasted;
+  }
+
   return () =>
     phases()
       .filter(([job]) => !isOmitted(job))
-      .map(([job, phase]) => {
+      .map(([job, current]) => {
+        const phase = isPassing(job, current) ? "fetching" : current;
         const { lease, proving_since, share, note, load_allowance_ms } = job;
         if (phase === "fetching" || phase === "waiting") {
           job.reported_unstarted = true;
