@@ -130,6 +130,23 @@ test("a circuit whose only proof loaded a key days ago isn't blamed for bad inpu
   expect(machine.coordinator.failingCircuits(machine.time)).toEqual([]);
 });
 
+test("a damaged page of earlier history can't keep a replica from applying a task's failure", () => {
+  const machine = withCircuit();
+  machine.register("w");
+  machine.submit({ task_id: "old", circuit: "other" });
+  machine.pass(3 * 24 * HOUR_MS);
+  machine.submit({ task_id: "new" });
+  const replica = restarted(machine);
+  const get = replica.records.get.bind(replica.records);
+  vi.spyOn(replica.records, "get").mockImplementation((table, key) => {
+    const record = get(table, key);
+    if (table === "history" && JSON.stringify(record)?.includes('"other"')) throw new Error("wrong checksum");
+    return record;
+  });
+  failNext(replica, "invalid-input");
+  expect(replica.coordinator.task("new")?.status).toBe("failed");
+});
+
 describe("a circuit that has been proved", () => {
   function proved(rules?: number): Machine {
     const machine = withCircuit(rules);
