@@ -16,7 +16,10 @@ import { readSignals } from "../../../src/proofs/inputs/signal-input.ts";
 import { ProverError } from "../../../worker-sim/failures/prover-error.ts";
 import { RestartRequest } from "../../../worker-sim/failures/restart-request.ts";
 import { createDispatcher } from "../../../worker-sim/prover/dispatch/dispatch.ts";
-import { COMPARE_EVERY } from "../../../worker-sim/prover/dispatch/recompiled-calculators.ts";
+import {
+  COMPARE_EVERY,
+  RecompiledCalculators,
+} from "../../../worker-sim/prover/dispatch/recompiled-calculators.ts";
 import { type BuiltInOptions, startThreads } from "../../../worker-sim/prover/dispatch/threads.ts";
 import type { ThreadJob } from "../../../worker-sim/prover/thread-job.ts";
 import { circuitFiles } from "../../circuits/index.ts";
@@ -333,6 +336,25 @@ test("a calculator is recompiled only after it has run for recompileAfterMs", as
   expect([...builds.keys()]).toEqual([wasm]);
   for (const s of [4, 5]) expect(await prove(s, { files })).toBe(2 * s);
   expect(events).toEqual(["in use"]);
+});
+
+test.each([
+  [0.5e6, 400, 500],
+  [2e6, 1_000, 1_100],
+  [20e6, 4_900, 5_100],
+])("a wasm of %i bytes is recompiled once it has run for %i to %i ms", async (bytes, lessMs, moreMs) => {
+  const wasm = join(directory, "sized.wasm");
+  writeFileSync(wasm, Buffer.alloc(bytes));
+  async function buildsAfter(cpuMs: number): Promise<number> {
+    const build = vi.fn(async () => undefined);
+    const memory = { freeBytes: () => Infinity, availableBytes: () => Infinity };
+    const calculators = new RecompiledCalculators(memory, { recompile: build });
+    const job = { circuit: "sized", task_id: "task", input: {}, files: { wasm, zkey: "" } };
+    await calculators.begin(job, undefined).first(async ({ plan }) => plan?.report.set([0, 0, 0, cpuMs]));
+    await calculators.close();
+    return build.mock.calls.length;
+  }
+  expect([await buildsAfter(lessMs), await buildsAfter(moreMs)]).toEqual([0, 1]);
 });
 
 test("the recompiler's thread reports an unrecognized calculator, and can be aborted", async () => {
