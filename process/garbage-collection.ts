@@ -9,10 +9,12 @@ import { runInNewContext } from "node:vm";
 import { BroadcastChannel } from "node:worker_threads";
 
 /**
- * A thread forces a garbage collection after its proofs have processed this many scalars. That corresponds to
- * about 20 MB of garbage. A collection takes tens of milliseconds, because it visits the whole heap.
+ * A thread forces a garbage collection after its proofs have processed this many scalars. A collection takes
+ * tens of milliseconds, because it visits the whole heap.
  */
 export const SCALARS_MAX = 100_000;
+/** The garbage of that many scalars, including a calculator's memory. */
+export const GARBAGE_BYTES_MAX = 27e6;
 /** A thread collects less garbage than that after this delay, because it contains witnesses. */
 export const GARBAGE_AGE_MAX_MS = 60_000;
 const CHANNEL = "troika: collect garbage";
@@ -21,8 +23,13 @@ let gc: (() => void) | undefined;
 let isDue = false;
 let scalars = 0;
 let timer: NodeJS.Timeout | undefined;
+const releases: (() => void)[] = [];
+
+/** Registers a function that drops references before each forced collection. */
+export const beforeCollection = (release: () => void): void => void releases.push(release);
 
 export function collectNow(): void {
+  for (const release of releases) release();
   if (gc === undefined) setFlagsFromString("--expose-gc");
   gc ??= runInNewContext("gc");
   isDue = false;

@@ -98,6 +98,7 @@ function readSections(file: Uint8Array): Map<number, Buffer> {
   const sections = new Map<number, Buffer>();
   while (reader.at < reader.bytes.length) {
     const id = reader.number();
+    // This excludes globals, which could carry a task's values to the next one that reuses the instance.
     recognize(Object.values(SECTION).includes(id), "section");
     sections.set(id, reader.sized());
   }

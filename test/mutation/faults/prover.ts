@@ -104,7 +104,7 @@ export const prover: readonly Mutation[] = [
     id: "witness-buffer-reused",
     fault: "two proofs get the same buffer for their witnesses",
     file: `${COMMON}/reading.ts`,
-    before: "const words = sharedArray(Uint32Array, size * SCALAR_WORDS);",
+    before: "const words = new Uint32Array(borrowBuffer(SharedArrayBuffer, 4 * size * SCALAR_WORDS));",
     after: "const words = (loadWitness.kept ??= sharedArray(Uint32Array, size * SCALAR_WORDS));",
     killer: test(HELPERS, "two proofs share only the key's buffers, and never write to them"),
   },

@@ -10,6 +10,7 @@ import type { Help } from "../../../prover/common/help.ts";
 import { SCALAR_WORDS } from "../../../prover/common/limbs.ts";
 import { sharedArray } from "../../../prover/common/msm.ts";
 import { loadWitness } from "../../../prover/common/reading.ts";
+import { beginLoan, giveBack } from "../../../prover/common/reused-memory.ts";
 import { sharedCode } from "../../../prover/common/shared-code.ts";
 import { abandon, createProgress, isFinished, runNextPart } from "../../../prover/common/stages.ts";
 import { emptyWitness, readProvingKey, WITNESS_HEAD_BYTES } from "../../../prover/files/binary-files.ts";
@@ -103,6 +104,15 @@ test("a proof that has lost a helper is computed again without helpers", () => {
   const offer = vi.fn((work: Work) => abandon(work.progress));
   expect(proofWith({ cores: () => 2, offer })).toEqual(proofWith());
   expect(offer).toHaveBeenCalledOnce();
+});
+
+test("a proof's buffers are reused unless it has lost a helper, because others may still write to them", () => {
+  const reused = [() => {}, (work: Work) => abandon(work.progress)].map((offer) => {
+    using _loan = beginLoan();
+    computeMsms(key, first, { cores: () => 2, offer });
+    return giveBack();
+  });
+  expect(reused).toEqual([true, false]);
 });
 
 test("a stage doesn't start until another thread has finished the previous stage", async () => {

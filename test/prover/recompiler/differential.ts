@@ -18,11 +18,15 @@ const PACKAGES = join(import.meta.dirname, "../../../node_modules");
  * Compiles a circom program, and returns its wasm witness calculator. Optimizations are off, so the witness
  * contains every signal. The source may include files from `circomlib/`.
  */
-export function compileCircom(
+export const compileCircom = (...args: Parameters<typeof compileCircuit>): Buffer =>
+  compileCircuit(...args).wasm;
+
+/** Like `compileCircom`, but also returns the constraints. */
+export function compileCircuit(
   source: string,
   prime = "bn128",
   compiler = join(PACKAGES, "circom2/cli.js"),
-): Buffer {
+): Record<"wasm" | "r1cs", Buffer> {
   // circom runs in WASI, and can open only files below its working directory.
   const cwd = mkdtempSync(join(tmpdir(), "troika-circom-"));
   try {
@@ -32,12 +36,12 @@ export function compileCircom(
     // The circom compiler is itself WebAssembly. Use --liftoff-only, because for programs this small, V8
     // would spend longer optimizing the compiler than running it.
     // Early versions of circom have no --prime.
-    const options = ["--wasm", "--O0", ...(prime === "bn128" ? [] : ["--prime", prime])];
+    const options = ["--wasm", "--r1cs", "--O0", ...(prime === "bn128" ? [] : ["--prime", prime])];
     execFileSync(process.execPath, ["--liftoff-only", compiler, "main.circom", ...options], {
       cwd,
       stdio: "pipe",
     });
-    return readFileSync(join(cwd, "main_js/main.wasm"));
+    return { wasm: readFileSync(join(cwd, "main_js/main.wasm")), r1cs: readFileSync(join(cwd, "main.r1cs")) };
   } finally {
     rmSync(cwd, { recursive: true });
   }
