@@ -20,16 +20,23 @@ interface Entry {
   readonly kind: string;
   readonly item: unknown;
   readonly wipe: Wipe;
-  isCounted?: boolean;
+  /** How much of the item already counts toward the thread's allowance. */
+  countedBytes: number;
 }
 
 const PAGE_BYTES = 4_096;
 const BLANK = Buffer.alloc(PAGE_BYTES);
 
 const spare: Entry[] = [];
-beforeCollection(() => spare.splice(0));
+/** The kinds of item whose proof needs more than the whole allowance, so that wiping it would be wasted. */
+const tooLarge = new Set<string | undefined>();
 /** The items that the running proof has borrowed, or undefined if it may not borrow. */
 let lent: Entry[] | undefined;
+
+beforeCollection(() => {
+  spare.length = 0;
+  for (const entry of lent ?? []) entry.countedBytes = 0;
+});
 
 /**
  * Returns an item of this kind in its initial state. During a loan, it is valid only until `giveBack`.
@@ -37,11 +44,12 @@ let lent: Entry[] | undefined;
  * @param wiperOf Is called before a new item's first use.
  */
 export function borrow<Item>(kind: string, create: () => Item, wiperOf: (item: Item) => Wipe): Item {
+  if (tooLarge.has(kind)) cancelLoan();
   if (lent === undefined) return create();
   const index = spare.findIndex((entry) => entry.kind === kind);
   const [found] = index < 0 ? [] : spare.splice(index, 1);
   const item = found === undefined ? create() : (found.item as Item);
-  lent.push(found ?? { kind, item, wipe: wiperOf(item) });
+  lent.push(found ?? { kind, item, wipe: wiperOf(item), countedBytes: 0 });
   return item;
 }
 
@@ -61,13 +69,16 @@ export function restorerOf(buffer: ArrayBuffer): Wipe {
     const page = memory.subarray(i * PAGE_BYTES, (i + 1) * PAGE_BYTES);
     return page.equals(BLANK) ? BLANK : Buffer.from(page);
   });
+  // A page has no physical memory until it is written, so we leave unchanged ones alone.
+  const written = new Set(initial.keys().filter((i) => initial[i] !== BLANK));
+  const copies = written.size;
   return () => {
-    // A page that has only been read has no physical memory, and a write would give it some.
-    let written = 0;
-    for (const [i, page] of initial.entries())
-      if (page.compare(memory, i * PAGE_BYTES, (i + 1) * PAGE_BYTES) !== 0)
-        written += page.copy(memory, i * PAGE_BYTES);
-    return written;
+    for (const [i, page] of initial.entries()) {
+      if (page.compare(memory, i * PAGE_BYTES, (i + 1) * PAGE_BYTES) === 0) continue;
+      page.copy(memory, i * PAGE_BYTES);
+      written.add(i);
+    }
+    return (written.size + copies) * PAGE_BYTES;
   };
 }
 
@@ -90,9 +101,11 @@ export function giveBack(): boolean {
   if (lent === undefined) return false;
   for (const entry of lent) {
     const bytes = entry.wipe();
-    if (!entry.isCounted) collectAfter((bytes * SCALARS_MAX) / GARBAGE_BYTES_MAX);
-    entry.isCounted = true;
+    collectAfter(((bytes - entry.countedBytes) * SCALARS_MAX) / GARBAGE_BYTES_MAX);
+    entry.countedBytes = bytes;
   }
+  const total = lent.reduce((sum, { countedBytes }) => sum + countedBytes, 0);
+  if (total > GARBAGE_BYTES_MAX) tooLarge.add(lent[0]?.kind);
   spare.push(...lent);
   cancelLoan();
   return true;

@@ -9,7 +9,14 @@ import { afterAll, beforeEach, describe, expect, onTestFinished, test, vi } from
 import { collectNow, GARBAGE_AGE_MAX_MS, GARBAGE_BYTES_MAX } from "../../process/garbage-collection.ts";
 import { loadCalculator } from "../../prover/calculator/calculator.ts";
 import { reported, type WitnessPlan } from "../../prover/calculator/witness-plan.ts";
-import { beginLoan, borrowBuffer, cancelLoan, giveBack } from "../../prover/common/reused-memory.ts";
+import {
+  beginLoan,
+  borrow,
+  borrowBuffer,
+  cancelLoan,
+  giveBack,
+  restorerOf,
+} from "../../prover/common/reused-memory.ts";
 import { HEAD_BYTES } from "../../prover/common/wasm-binary.ts";
 import { recompile } from "../../prover/recompiler/recompile.ts";
 import { readSignals } from "../../src/proofs/inputs/signal-input.ts";
@@ -77,6 +84,37 @@ describe("a borrowed buffer", () => {
   });
 });
 
+describe("a borrowed calculator", () => {
+  beforeEach(collectNow);
+
+  /** Writes that many bytes of a memory of 20 MB, and returns the memory. */
+  function calculate(kind: string, bytes: number, alsoBorrowed = 0): ArrayBuffer {
+    using _loan = beginLoan();
+    const memory = borrow(kind, () => new Uint8Array(4_096 * 5_000).fill(9, 0, 10).buffer, restorerOf);
+    expect([...new Uint8Array(memory, 9, 2), Buffer.from(memory).includes(7)]).toEqual([9, 0, false]);
+    Buffer.from(memory).fill(7, 0, bytes);
+    borrowBuffer(ArrayBuffer, alsoBorrowed);
+    giveBack();
+    return memory;
+  }
+
+  test("counts the pages that any of its inputs has written", async () => {
+    const first = calculate("first", 1e6);
+    calculate("second", 1e6);
+    expect(calculate("first", 20e6) === first).toBe(true);
+    calculate("second", 20e6);
+    await setImmediate();
+    expect(calculate("first", 1e6) === first).toBe(false);
+  });
+
+  test("is no longer wiped once one of its proofs has exceeded the allowance", async () => {
+    const isWiped = () => !Buffer.from(calculate("large", 20e6, 10e6)).includes(7);
+    expect(isWiped()).toBe(true);
+    await setImmediate();
+    expect(isWiped()).toBe(false);
+  });
+});
+
 const [SIGNALS, REJECTED] = [40, 13n];
 /**
  * The circuit sets only the signals that the bits of `mask` select, and publishes their sum. Nothing constrains
@@ -112,6 +150,23 @@ test("the recompiler refuses a calculator with a global, which could outlast a t
   const globals = Buffer.of(6, 6, 1, 0x7f, 1, 0x41, 0, 0x0b);
   const changed = Buffer.concat([wasm.subarray(0, HEAD_BYTES), globals, wasm.subarray(HEAD_BYTES)]);
   expect(() => recompile(changed)).toThrow("unrecognized section");
+});
+
+test("a proving thread keeps its instance of a recompiled calculator", async () => {
+  const [{ circuit, files, recompiled }, other] = [await build(1, "bn128"), await build(2, "bn128")];
+  const events: string[] = [];
+  const threads = startThreads(1, 1, {
+    recompileAfterMs: 0,
+    recompile: async () => recompiled,
+    onRecompiled: () => events.push("in use"),
+  });
+  onTestFinished(threads.close);
+  const run = () => threads.run({ circuit, files, task_id: "task", input: { secret: 5, mask: 1 } });
+  while (events.length === 0) await run();
+  await run();
+  // A new instance would now come from the other circuit's module, and calculate 100.
+  Object.assign(recompiled, { module: other.recompiled.module });
+  expect(await run()).toMatchObject({ public_inputs: ["25"] });
 });
 
 test("tasks that alternate on one thread get the original calculator's witnesses", async () => {

@@ -105,6 +105,20 @@ function isWorkerThread(task: string): boolean {
   }
 }
 
+test("helpers prove different witnesses in a thread's reused buffers", async () => {
+  const faults: string[] = [];
+  const own = startThreads(1, CORES, { onFault: (circuit) => faults.push(circuit) });
+  onTestFinished(own.close);
+  const witness = join(directory, "reused.wtns");
+  for (const leaves of [["01", "02", "03"], ["04"], ["05", "06"], ["07"]]) {
+    const { job, verify } = builtIn("merkle", { leaves });
+    await own.assist({ ...job, operation: "write-witness", path: witness });
+    const result = await own.run({ ...job, task_files: { witness } });
+    expect(verify(result.type === "proved" && result.proof)).toEqual({ valid: true });
+  }
+  expect(faults).toEqual([]);
+});
+
 test.runIf(process.platform === "linux")(
   "a proof gets one helper thread per idle core, and later proofs reuse those helpers",
   async () => {
