@@ -69,7 +69,7 @@ export function restorerOf(buffer: ArrayBuffer): Wipe {
     const page = memory.subarray(i * PAGE_BYTES, (i + 1) * PAGE_BYTES);
     return page.equals(BLANK) ? BLANK : Buffer.from(page);
   });
-  // A page has no physical memory until it is written, so we leave unchanged ones alone.
+  // A page has no physical memory until it is written, so we leave unchanged ones alone, and don't count them.
   const written = new Set(initial.keys().filter((i) => initial[i] !== BLANK));
   const copies = written.size;
   return () => {
