@@ -10,7 +10,7 @@ import { withHash } from "../../cli/backup/server-file.ts";
 import { troika } from "../cli/in-process.ts";
 import { hashOfStored, sha256Of, TROIKA_TOKENS } from "../files/support.ts";
 import { VERSIONS } from "../release/releases.ts";
-import { recorded } from "../upgrade/recorded.ts";
+import { recorded, VARIABLES } from "../upgrade/recorded.ts";
 import {
   addWork,
   backupsIn,
@@ -165,8 +165,10 @@ test("--verify detects a corrupted or missing server.json", async () => {
 });
 
 test("backups from every release can be imported", async () => {
+  // An import refuses a cluster that keeps less than the old one did.
+  const { RETENTION_MS } = VARIABLES;
   for (const version of VERSIONS) {
-    const [directory, { cli }] = [newDirectory(), await newCluster()];
+    const [directory, { cli }] = [newDirectory(), await newCluster({ RETENTION_MS })];
     mkdirSync(join(directory, "files"), { recursive: true });
     writeFileSync(join(directory, "backup.jsonl"), await recorded(version, "export.jsonl"));
     expect((await cli("import", directory, "--accept-settings")).output, version).toContain("Imported all");
